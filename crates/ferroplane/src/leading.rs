@@ -3,7 +3,7 @@
 //! Without an election a server leads as long as it runs. With one it acts only between winning
 //! and losing, and whatever it writes then is guarded by the epoch of that time.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use fp_auth::User;
 use fp_controllers::leader::{Config, Election, Loss, Term};
@@ -20,6 +20,12 @@ use uuid::Uuid;
 use crate::bootstrap;
 use crate::content::Content;
 use crate::options::ElectionOptions;
+
+/// The name of this process in the Lease: `hostname_uuid`, as in kcp.
+pub static IDENTITY: LazyLock<String> = LazyLock::new(|| {
+    let host = rustix::system::uname();
+    format!("{}_{}", host.nodename().to_string_lossy(), Uuid::new_v4())
+});
 
 /// Starts the controllers, whose writes go through the client given.
 pub type StartControllers = Box<dyn Fn(LocalClient) -> Running + Send + Sync>;
@@ -62,7 +68,7 @@ impl Leading {
     /// Stands for leadership, again and again, in a task of its own.
     pub fn stand(options: &ElectionOptions, duties: Arc<Duties>, informer: Arc<Informer>) -> Self {
         let config = Config {
-            identity: identity(),
+            identity: IDENTITY.clone(),
             namespace: options.namespace.clone(),
             name: options.name.clone(),
             lease_duration: options.lease_duration,
@@ -104,27 +110,16 @@ impl Leading {
     }
 }
 
-/// As kcp's: `hostname_uuid`, another one for every process.
-fn identity() -> String {
-    let host = rustix::system::uname();
-    format!("{}_{}", host.nodename().to_string_lossy(), Uuid::new_v4())
-}
-
 async fn run(election: Election, duties: Arc<Duties>, mut stopped: watch::Receiver<bool>) {
-    loop {
-        let mut term = tokio::select! {
-            term = election.win() => term,
-            // An error says that the other side is gone, which wants no more either.
-            _ = stopped.wait_for(|stopped| *stopped) => return,
-        };
+    while let Some(mut term) = election.win(until_stopped(&mut stopped)).await {
         match lead(&election, &mut term, &duties, &mut stopped).await {
-            Ok(Some(End::Broken)) => return,
+            Ok(Some(End::Broken)) => break,
             Ok(Some(End::Lost(loss))) => {
                 warn!(identity = election.identity(), %loss, "stopped leading")
             }
             Ok(None) => {
                 info!(identity = election.identity(), "stopped leading");
-                return election.release(term).await;
+                break;
             }
             Err(status) => {
                 warn!(%status, "lead");
@@ -132,6 +127,12 @@ async fn run(election: Election, duties: Arc<Duties>, mut stopped: watch::Receiv
             }
         }
     }
+    election.release().await;
+}
+
+async fn until_stopped(stopped: &mut watch::Receiver<bool>) {
+    // An error means that the server has dropped the sender, which also ends the election.
+    let _ = stopped.wait_for(|stopped| *stopped).await;
 }
 
 /// Why a term is over before the server stops.
@@ -161,7 +162,7 @@ async fn lead(
     let end = tokio::select! {
         loss = election.hold(term) => Some(End::Lost(loss)),
         () = controllers.ended() => Some(End::Broken),
-        _ = stopped.wait_for(|stopped| *stopped) => None,
+        () = until_stopped(stopped) => None,
         () = bootstrapped => unreachable!("it waits for ever"),
     };
     controllers.stop().await;

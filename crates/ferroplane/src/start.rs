@@ -31,7 +31,7 @@ use crate::address::{self, Urls};
 use crate::admin::{self, Accounts};
 use crate::content::Content;
 use crate::ending::{Ending, Running, stop_signals};
-use crate::leading::{Duties, Leading, StartControllers};
+use crate::leading::{Duties, IDENTITY, Leading, StartControllers};
 use crate::options::{Options, StoreChoice};
 use crate::progress::Progress;
 use crate::root_dir::{self, RootDir};
@@ -377,16 +377,23 @@ fn bootstrap_config(options: &Options, urls: &Urls) -> fp_kcp::bootstrap::Config
 }
 
 /// With `--experimental-bind-free-port`: one line on stdout, and the file `port` in the root.
+/// With an election, the file `identity` lets a roll release the Lease if this process dies.
 fn report_port(root: Option<&RootDir>, options: &Options, bound: SocketAddr) -> Result<()> {
     if options.port != 0 {
         return Ok(());
     }
     if let Some(root) = root {
-        root_dir::write_atomically(
-            &root.path().join("port"),
-            format!("{}\n", bound.port()).as_bytes(),
-            0o644,
-        )?;
+        let write = |name: &str, line: &str| {
+            root_dir::write_atomically(
+                &root.path().join(name),
+                format!("{line}\n").as_bytes(),
+                0o644,
+            )
+        };
+        if options.election.is_some() {
+            write("identity", &IDENTITY)?;
+        }
+        write("port", &bound.port().to_string())?;
     }
     println!("{}", bound.port());
     Ok(())

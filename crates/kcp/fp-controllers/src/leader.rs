@@ -94,8 +94,10 @@ impl Election {
         &self.config.identity
     }
 
-    /// Waits until this one leads.
-    pub async fn win(&self) -> Term {
+    /// Waits until this server leads, or returns `None` after `stop`. A write that has begun is not
+    /// cancelled, because it could still commit after [`Election::release`].
+    pub async fn win(&self, stop: impl Future) -> Option<Term> {
+        let mut stop = std::pin::pin!(stop);
         let mut seen = self.seen.clone();
         let mut known = String::new();
         loop {
@@ -111,7 +113,7 @@ impl Election {
             let patience = match plan::stand(&self.config, lease, now.at.elapsed()) {
                 Stand::Wait(left) => left,
                 Stand::Acquire => match self.acquire(lease).await {
-                    Ok(term) => return term,
+                    Ok(term) => return Some(term),
                     Err(status) if status.code == 409 => {
                         debug!(%status, "another was faster");
                         self.config.retry_period
@@ -126,6 +128,7 @@ impl Election {
                 // The sender lives as long as the election.
                 _ = seen.changed() => {}
                 () = sleep(patience) => {}
+                _ = &mut stop => return None,
             }
         }
     }
@@ -223,14 +226,29 @@ impl Election {
         }
     }
 
-    /// Gives the Lease back, so that one that waits leads at once. The term's writers have ended.
-    pub async fn release(&self, term: Term) {
-        let lease = plan::released(&term.lease, &time::now_micro());
-        let written = self.client.update(&self.cluster, &self.gvr, lease);
-        match timeout(self.config.renew_deadline, written).await {
-            Ok(Ok(_)) => info!("released the lease"),
+    /// Releases the Lease if this server holds it, so that another one leads at once. Call this
+    /// after the controllers have stopped.
+    pub async fn release(&self) {
+        match timeout(self.config.renew_deadline, self.try_release()).await {
+            Ok(Ok(())) => {}
             Ok(Err(status)) => warn!(%status, "release the lease"),
             Err(_) => warn!("release the lease: no answer"),
+        }
+    }
+
+    async fn try_release(&self) -> Result<(), Status> {
+        loop {
+            let lease = match self.client.get_object(self.at(&self.config.name)).await {
+                Ok(lease) if plan::holder(&lease) == self.config.identity => lease,
+                Err(status) if status.code != 404 => return Err(status),
+                _ => return Ok(()),
+            };
+            let lease = plan::released(&lease, &time::now_micro());
+            match self.client.update(&self.cluster, &self.gvr, lease).await {
+                // A renewal that the shutdown cancelled has committed after all.
+                Err(status) if status.code == 409 => {}
+                written => return written.map(|_| info!("released the lease")),
+            }
         }
     }
 

@@ -190,6 +190,16 @@ fn leaders_that_are_stopped_are_hardly_missed() {
     println!("{n} leaders stopped: a workspace waits p50 {p50:?}, p99 {p99:?}");
 }
 
+/// With this retry period, SIGTERM nearly always arrives during a renewal.
+#[test]
+fn a_leader_that_is_stopped_during_a_renewal_releases_the_lease() {
+    let mut pair = Pair::start(&[ENDLESS[0], "--leader-election-retry-period=1ms"]);
+    let first = lease(&pair.b, "kcp-controllers");
+    acts_after_a_stop(&mut pair.a, &pair.b, &first);
+    assert_eq!(pair.b.stop().0, Some(0));
+    assert!(pair.b.log().contains("released the lease"), "{}", pair.b.log());
+}
+
 #[test]
 fn after_a_crash_the_other_acts_when_the_lease_has_run_out() {
     let mut pair = Pair::start(&SHORT);
