@@ -3,8 +3,7 @@
 //! (`kubernetes/pkg/controller/garbagecollector`).
 //!
 //! One collector for all clusters. Its index ([`owners`]) holds what names an owner, and nothing
-//! else; a key is the uid of an owner in its cluster. Deliberately absent: breaking a circle of
-//! owners that all wait for each other.
+//! else; a key is the uid of an owner in its cluster.
 
 pub mod owners;
 mod plan;
@@ -21,6 +20,7 @@ use fp_object::{Object, json};
 use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::ResourceInfo;
 use fp_verbs::local::{At, Preconditions};
+use fp_verbs::options::Propagation;
 
 use crate::action::Target;
 use crate::content;
@@ -251,6 +251,13 @@ impl Collector {
         match verdict(&object, &owners, has_dependents) {
             Verdict::Keep => Ok(()),
             Verdict::LetGo(gone) => self.let_go(dependent, &gone).await,
+            // Breaks a possible cycle, as Kubernetes does. The write causes another pass.
+            Verdict::Delete(Propagation::Foreground)
+                if references.iter().any(|reference| reference.blocks)
+                    && self.has_waiting_dependent(kinds, dependent, uid) =>
+            {
+                self.change(dependent, plan::unblock_owners).await
+            }
             Verdict::Delete(propagation) => {
                 let target = dependent.target();
                 let at = At {
@@ -271,6 +278,13 @@ impl Collector {
                 }
             }
         }
+    }
+
+    /// Whether an object is blocked by a dependent that waits for dependents of its own.
+    fn has_waiting_dependent(&self, kinds: &Kinds<'_>, owner: &Found, uid: &str) -> bool {
+        let blocking = self.0.owners.blocking(&owner.entry.key.cluster, uid);
+        let mut found = blocking.iter().filter_map(|place| kinds.found(place));
+        found.any(|found| found.entry.deleting && plan::may_wait(&found.entry.json))
     }
 
     /// Whether an owner exists that neither has owners nor waits for its dependents.

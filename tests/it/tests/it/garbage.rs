@@ -106,3 +106,18 @@ fn owners_and_what_they_own() {
         server.kubectl_ok(&["get", "cm", "orphan", "-o", "jsonpath={.metadata.ownerReferences}"]);
     assert_eq!(owners, "");
 }
+
+#[test]
+fn a_cycle_of_owners_is_deleted_in_the_foreground() {
+    let server = Server::start();
+    let a = make(&server, "a", &[]);
+    let b = make(&server, "b", &[("a", &a)]);
+    let c = make(&server, "c", &[("b", &b)]);
+    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "c", "uid": c, "blockOwnerDeletion": true});
+    let patch = json!({"metadata": {"ownerReferences": [owner]}}).to_string();
+    server.kubectl_ok(&["patch", "cm", "a", "--type=merge", "-p", &patch]);
+    server.kubectl_ok(&["delete", "cm", "a", "--cascade=foreground", "--wait=false"]);
+    for name in ["a", "b", "c"] {
+        gone(&server, name);
+    }
+}

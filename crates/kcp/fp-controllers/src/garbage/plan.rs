@@ -97,6 +97,15 @@ pub fn verdict(object: &Object, owners: &[(String, Owner)], has_dependents: bool
     })
 }
 
+/// Lets the owners of an object go without waiting for it.
+pub fn unblock_owners(object: &mut Object) {
+    let mut references = owners(object).to_vec();
+    for blocks in references.iter_mut().filter_map(|r| r.get_mut("blockOwnerDeletion")) {
+        *blocks = false.into();
+    }
+    object.set_meta("ownerReferences", references);
+}
+
 pub fn without_owners(object: &mut Object, uids: &HashSet<String>) {
     let kept: Vec<Value> = owners(object)
         .iter()
