@@ -25,10 +25,12 @@ use crate::{
 
 /// How long a read waits for memory to reach the revision it asks for (`cacher.go` of Kubernetes).
 pub const FRESHNESS_WAIT: Duration = Duration::from_secs(3);
-/// Rows that are read from history at a time.
-const HISTORY_PAGE_ROWS: usize = 500;
-/// A page from history ends when it has so much JSON, if the caller can ask for the next one.
+/// Rows that are read from history at a time. Each may have 1.5 MiB.
+const HISTORY_PAGE_ROWS: usize = 50;
+/// A page from history ends when it has so much superseded JSON, if the caller set a limit.
 const HISTORY_PAGE_BYTES: usize = 16 << 20;
+/// How much JSON a list without a limit may hold of objects that have changed since its revision.
+const SUPERSEDED_BYTES_MAX: usize = 64 << 20;
 
 /// The objects of one store.
 pub struct StoreBackend {
@@ -401,6 +403,15 @@ pub(crate) async fn list_history(
         namespace.is_none_or(|ns| *entry.key.namespace == *ns)
             && query.filter.is_none_or(|f| f(entry))
     };
+    // Objects that have not changed are shared with memory.
+    let tables = match place.mixed {
+        true => shared.informer.tables_of(fp_keyspace::stored_gr(place.info)),
+        false => vec![shared.table(place.info)],
+    };
+    let unchanged = |row: &Row| {
+        let key = shared.object_key(&shared.layout.split(&row.key)?);
+        tables.iter().filter_map(|table| table.get(&key)).find(|e| e.revision == row.revision)
+    };
     let (mut entries, mut n_bytes) = (Vec::new(), 0);
     loop {
         let page_query = fp_store::ListQuery {
@@ -411,7 +422,9 @@ pub(crate) async fn list_history(
         };
         let rows = shared.store.list(page_query).await.map_err(store_error)?;
         for row in &rows.rows {
-            let entry = match shared.decode_row(row) {
+            let known = unchanged(row);
+            let is_superseded = known.is_none();
+            let entry = match known.map_or_else(|| shared.decode_row(row), Ok) {
                 Ok(entry) => entry,
                 // As in memory: the rest of the page is served.
                 Err(Error::Unreadable { .. }) => continue,
@@ -424,7 +437,13 @@ pub(crate) async fn list_history(
             if query.limit != 0 && is_full {
                 return Ok(page(entries, at, true, None));
             }
-            n_bytes += entry.json.len();
+            if is_superseded {
+                n_bytes += entry.json.len();
+            }
+            if n_bytes > SUPERSEDED_BYTES_MAX {
+                // After a 410, clients list the newest state.
+                return Err(Error::Compacted { asked: at, oldest: shared.informer.revision() });
+            }
             entries.push(entry);
         }
         match rows.rows.last() {

@@ -179,6 +179,14 @@ impl Status {
 
     /// 422 with a cause per error. `kind` is the object's kind, `name` its name.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: &[FieldError]) -> Self {
+        /// No further error is reported after this much text.
+        const TEXT_BYTES_MAX: usize = 64 << 10;
+        let mut n_bytes = 0;
+        let last = errors.iter().position(|error| {
+            n_bytes += error.field.len() + error.body().len();
+            n_bytes >= TEXT_BYTES_MAX
+        });
+        let errors = last.map_or(errors, |last| &errors[..=last]);
         let list = match errors {
             [] => String::new(),
             _ => format!(": {}", field::aggregate(errors)),
