@@ -39,7 +39,7 @@ struct Warrant {
 
 impl From<Warrant> for User {
     fn from(w: Warrant) -> Self {
-        User { name: w.user, uid: w.uid, groups: w.groups, extra: w.extra }
+        User { name: w.user, uid: w.uid, groups: w.groups, extra: w.extra, impersonator: None }
     }
 }
 
@@ -172,13 +172,15 @@ fn prefixed_to(user: &User, prefix: &str, depth: usize) -> User {
         uid: user.uid.clone(),
         groups: user.groups.iter().map(|g| format!("{prefix}{g}")).collect(),
         extra: user.extra.clone(),
+        impersonator: None,
     };
     if let Some(warrants) = out.extra.remove(WARRANT)
         && depth < WARRANT_DEPTH_MAX
     {
         let again = |text: &String| {
             let warrant = serde_json::from_str::<Warrant>(text).ok()?;
-            let User { name, uid, groups, extra } = prefixed_to(&warrant.into(), prefix, depth + 1);
+            let User { name, uid, groups, extra, .. } =
+                prefixed_to(&warrant.into(), prefix, depth + 1);
             serde_json::to_string(&Warrant { user: name, groups, extra, uid }).ok()
         };
         out.extra.insert(WARRANT.into(), warrants.iter().filter_map(again).collect());

@@ -20,6 +20,8 @@ pub struct User {
     pub uid: String,
     pub groups: Vec<String>,
     pub extra: BTreeMap<String, Vec<String>>,
+    /// Who acts as this user, unless it is a member of `system:masters`.
+    pub impersonator: Option<std::sync::Arc<User>>,
 }
 
 /// The group every authenticated caller is in.

@@ -137,7 +137,12 @@ fn account_groups(account: Option<(&str, &str)>) -> Vec<String> {
 
 /// The user made from what was asked for; `implied` are a service account's groups, which count
 /// when none are named.
-fn acting(asked: Asked, implied: Vec<String>, caller: &User, scope: Option<&ClusterScope>) -> User {
+fn acting(
+    asked: Asked,
+    implied: Vec<String>,
+    caller: &Arc<User>,
+    scope: Option<&ClusterScope>,
+) -> User {
     let mut groups = if asked.groups.is_empty() { implied } else { asked.groups };
     let has = |groups: &[String], name: &str| groups.iter().any(|g| g == name);
     if asked.user == fp_auth::ANONYMOUS {
@@ -156,7 +161,8 @@ fn acting(asked: Asked, implied: Vec<String>, caller: &User, scope: Option<&Clus
         };
         extra.entry(SCOPES.into()).or_default().push(format!("cluster:{cluster}"));
     }
-    User { name: asked.user, uid: asked.uid, groups, extra }
+    let impersonator = (!caller.is_master()).then(|| caller.clone());
+    User { name: asked.user, uid: asked.uid, groups, extra, impersonator }
 }
 
 async fn may(

@@ -56,6 +56,7 @@ fn subject(review: &Object) -> User {
     User {
         name: text("user"),
         uid: text("uid"),
+        impersonator: None,
         groups: list(review.at(&["spec", "groups"])),
         extra: extra
             .into_iter()

@@ -203,9 +203,13 @@ impl Workspaces {
         if policy.is_none_or(|p| p.local.is_none()) {
             return Ok(());
         }
-        let user = effective::prefixed(asked.user, groups::BINDING_PREFIX);
-        let prefixed = Attributes { user: &user, ..asked.clone() };
-        if self.allowed(&export.cluster, cluster, &prefixed) {
+        let allows = |user: &User| {
+            let user = effective::prefixed(user, groups::BINDING_PREFIX);
+            self.allowed(&export.cluster, cluster, &Attributes { user: &user, ..asked.clone() })
+        };
+        // Tenants may impersonate anyone in their own workspace, which must not lift the policy.
+        let tenant = asked.user.impersonator.as_deref().filter(|by| !by.in_group(groups::ADMIN));
+        if allows(asked.user) && tenant.is_none_or(allows) {
             return Ok(());
         }
         Err(Refusal::denied(format!("maximal permission policy of export {home}:{name}")))

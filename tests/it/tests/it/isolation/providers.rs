@@ -266,3 +266,22 @@ fn an_empty_cluster_is_none() {
     let maps = format!("root:alice:empty/{CONFIG_MAPS}");
     assert_eq!(rig.ask("alice", "GET", &maps, JSON, &Value::Null).code, 200);
 }
+
+#[test]
+fn impersonation_does_not_lift_the_policy_of_an_export() {
+    let rig = Rig::start();
+    export_lamps(&rig, "alice", "root:alice");
+    let policy = json!({"spec": {"maximalPermissionPolicy": {"local": {}}}});
+    let set = rig.ask("alice", "PATCH", &format!("root:alice/{EXPORTS}/lamps"), MERGE, &policy);
+    assert_eq!(set.code, 200, "{}", set.text());
+    rig.grant("root:alice", "apis.kcp.io:binding:carol", "cluster-admin");
+    bind_lamps(&rig, "bob", "root:bob", "root:alice");
+    rig.grant("root:bob", "carol", "cluster-admin");
+    let list = |user: &str, headers: &[(&str, &str)]| {
+        let path = "/clusters/root:bob/apis/example.dev/v1/lamps";
+        rig.server.send("GET", path, Some(&rig.token(user)), headers, b"").code
+    };
+    let as_carol = [("Impersonate-User", "carol")];
+    assert_eq!((list("carol", &[]), list("kcp-admin", &as_carol)), (200, 200));
+    assert_eq!((list("bob", &[]), list("bob", &as_carol)), (403, 403));
+}
