@@ -53,6 +53,8 @@ impl Leave {
 pub struct Leaving {
     told: watch::Receiver<Option<Leave>>,
     began: Instant,
+    /// Its place among the watches that end, from 0 to 1.
+    fraction: f64,
     end: Option<Instant>,
 }
 
@@ -65,7 +67,7 @@ impl Leaving {
                 let told = self.told.wait_for(Option::is_some).await.ok().and_then(|leave| *leave);
                 // Without its server nobody polls it for long.
                 let Some(leave) = told else { return std::future::pending().await };
-                *self.end.insert(leave.end(self.began, fastrand::f64()))
+                *self.end.insert(leave.end(self.began, self.fraction))
             }
         };
         sleep_until(end).await;
@@ -110,9 +112,10 @@ impl Drain {
         });
     }
 
-    /// For a watch that begins now.
-    pub fn of_watch(&self) -> Leaving {
-        Leaving { told: self.leaving.subscribe(), began: Instant::now(), end: None }
+    /// For a watch that begins now. One that blocks its connection at shutdown ends first.
+    pub fn of_watch(&self, blocks_connection: bool) -> Leaving {
+        let fraction = if blocks_connection { 0.0 } else { fastrand::f64() };
+        Leaving { told: self.leaving.subscribe(), began: Instant::now(), fraction, end: None }
     }
 
     /// The answer to a request that comes too late, if it is refused.

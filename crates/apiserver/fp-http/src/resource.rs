@@ -42,6 +42,8 @@ pub struct Call<'a> {
     pub headers: &'a HeaderMap,
     /// The cluster is marked inactive, and this path is not one of those still served.
     pub inactive: bool,
+    /// See [`fp_net::BlocksConnection`].
+    pub blocks_connection: bool,
 }
 
 /// The method of a resource request; others are no verb of Kubernetes.
@@ -109,13 +111,15 @@ impl Call<'_> {
             body,
             media,
         };
-        let share = request.share.clone();
+        let (share, blocks_connection) = (request.share.clone(), self.blocks_connection);
         let work = pin!(async {
             let served = fp_verbs::serve(&server.surface, &request).await;
             let verbs::Answer { result, warnings } = served;
             let encoded = match result {
                 Ok(response) => {
-                    encode_response(server, response, accepted, include?, &request.share).await
+                    let share = &request.share;
+                    encode_response(server, response, accepted, include?, share, blocks_connection)
+                        .await
                 }
                 Err(status) if unknown::is_told_by(&status) => return Err(status),
                 Err(status) => Err(status),
@@ -222,12 +226,13 @@ async fn encode_response(
     accepted: Accepted,
     include: table::Include,
     share: &Share,
+    blocks_connection: bool,
 ) -> Result<Response<Body>, Status> {
     let content_type = accepted.format.content_type();
     Ok(match response {
         verbs::Response::Watch(watch) => {
             let guard = server.metrics.enter_watch();
-            watch::stream(watch, accepted, include, server.drain.of_watch(), guard)
+            watch::stream(watch, accepted, include, server.drain.of_watch(blocks_connection), guard)
         }
         verbs::Response::Object { code, view } => {
             let body = match accepted.shape {

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use fp_auth::{ANONYMOUS, Attributes, Authenticator, User};
 use fp_base::url::{self, ResourcePath, Route};
 use fp_base::{ClusterName, ClusterScope};
-use fp_net::Peer;
+use fp_net::{BlocksConnection, Peer};
 use fp_object::status::{About, Status};
 use fp_verbs::Surface;
 use fp_verbs::authorize::{self, Verb};
-use fp_verbs::memory::{Memory, Share};
+use fp_verbs::memory::{self, Memory, Share};
 use fp_verbs::request::Query;
 use futures_util::FutureExt;
 use http::header::{ACCEPT, EXPECT};
@@ -238,6 +238,9 @@ impl Server {
         let (head, mut body) = request.into_parts();
         let headers = &head.headers;
         let caller = identity::authenticate(&*self.authenticator, headers, peer).await?;
+        if caller.name != ANONYMOUS {
+            peer.owner.get_or_init(|| memory::payer(&caller).into_owned());
+        }
         let authorizer = &*self.surface.authorizer;
         let scope = target.place.scope.as_ref();
         let user = identity::impersonate(authorizer, headers, caller.clone(), scope).await?;
@@ -293,6 +296,7 @@ impl Server {
             verb: call_verb,
             headers,
             inactive: place.inactive && !served_inactive(&place.path),
+            blocks_connection: head.extensions.get::<BlocksConnection>().is_some(),
         };
         match hidden {
             None => call.answer(body).await,

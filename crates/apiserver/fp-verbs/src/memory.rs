@@ -138,7 +138,7 @@ impl Memory {
 
 /// Names the share that pays for the user's requests. All service accounts of a workspace have one
 /// share, because its owner can create any number, and other workspaces use the same names.
-fn payer(user: &User) -> Cow<'_, str> {
+pub fn payer(user: &User) -> Cow<'_, str> {
     match user.extra.get(effective::CLUSTER_NAME).map(Vec::as_slice) {
         Some([cluster]) if effective::is_service_account(user) => {
             format!("system:serviceaccounts of {cluster}").into()

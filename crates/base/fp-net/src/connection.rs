@@ -18,10 +18,12 @@ use hyper::body::Incoming;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
 
+use crate::cutoff::{BlocksConnection, Cut, Cutoff, Streams};
 use crate::farewell::{Farewell, Leaving, Left, leaves};
 use crate::limits;
 use crate::phase::{Answering, At, Clock, Phase};
@@ -71,13 +73,15 @@ where
 {
     let Leaving { left, untold } = leaving;
     let (say, said) = watch::channel(false);
-    let farewell = Arc::new(Farewell::new(left, said));
-    let to_answers = farewell.clone();
+    let farewell = Arc::new(Farewell::new(left.clone(), said));
     let unsent = Arc::<Unsent>::default();
-    let of_responses = unsent.clone();
-    let service = service_fn(move |request| {
-        let (farewell, unsent) = (to_answers.clone(), of_responses.clone());
+    let streams = Arc::new(Mutex::new(Streams::new()));
+    let service = service_fn(|mut request: Request<Incoming>| {
+        let (farewell, unsent) = (farewell.clone(), unsent.clone());
         farewell.request();
+        if streams.lock().needs_cutoff() {
+            request.extensions_mut().insert(BlocksConnection);
+        }
         // The handler's future is large. Boxed, it is freed before the response has been sent.
         let answer = Box::pin(handler(request, peer.clone()));
         async move {
@@ -90,29 +94,72 @@ where
             Ok::<_, Infallible>(response.map(|body| unsent.follow(body)))
         }
     });
-    let mut serving =
-        pin!(http2_builder(streams_max).serve_connection(TokioIo::new(stream.http2()), service));
+    let mut io = Cutoff::new(stream.http2(), streams.clone());
+    let builder = http2_builder(streams_max);
+    let mut serving = Box::pin(builder.serve_connection(TokioIo::new(&mut io), service));
+    let until_done = async {
+        tokio::select! {
+            ended = serving.as_mut() => return Some(ended),
+            () = farewell.wanted() => {}
+        }
+        if streams.lock().needs_cutoff() {
+            say.send_replace(true);
+            return cut_off(serving.as_mut(), &streams, Leaving { left, untold }).await;
+        }
+        let pauses = if streams.lock().is_node() { limits::LONG_PAUSES } else { limits::PAUSES };
+        tokio::select! {
+            ended = serving.as_mut() => return Some(ended),
+            () = farewell.pause(pauses) => {}
+        }
+        // GOAWAY for all streams to come, a ping, and after its answer a GOAWAY that names the last.
+        serving.as_mut().graceful_shutdown();
+        say.send_replace(true);
+        drop(untold);
+        // A client without a request may be about to send one, or may never do so.
+        match timeout(limits::NEW_GRACE, serving.as_mut()).await {
+            Err(_) if farewell.begun() => Some(serving.as_mut().await),
+            ended => Some(ended.unwrap_or(Ok(()))),
+        }
+    };
     tokio::select! {
-        ended = serving.as_mut() => return ended,
-        () = farewell.moment() => {}
+        ended = until_done => if let Some(ended) = ended {
+            return ended;
+        },
         () = unsent.too_long() => {
             tracing::debug!("the client of a connection does not read");
             serving.as_mut().graceful_shutdown();
             return timeout(limits::CLOSE_TIMEOUT, serving).await.unwrap_or(Ok(()));
         }
     }
-    // GOAWAY for all streams to come, a ping, and after its answer the GOAWAY that names the last.
-    serving.as_mut().graceful_shutdown();
-    say.send_replace(true);
-    drop(untold);
-    if !farewell.begun() {
-        // It may be about to begin, or be one that never does.
-        let ended = timeout(limits::NEW_GRACE, serving.as_mut()).await;
-        if ended.is_ok() || !farewell.begun() {
-            return ended.unwrap_or(Ok(()));
+    drop(serving);
+    // This only fails if the client has gone.
+    let _ = timeout(limits::CLOSE_TIMEOUT, io.finish()).await;
+    Ok(())
+}
+
+/// Serves a connection that is being cut off. Returns `None` when its GOAWAY is due.
+async fn cut_off<F: Future>(
+    mut serving: Pin<&mut F>,
+    streams: &Mutex<Streams>,
+    Leaving { mut left, untold }: Leaving,
+) -> Option<F::Output> {
+    let mut advance = pin!(async {
+        streams.lock().cut = Cut::WhenIdle;
+        let idle_until = leaves(&mut left).await;
+        streams.lock().cut = Cut::Now;
+        drop(untold);
+        sleep_until(idle_until).await;
+        streams.lock().cut = Cut::Closing;
+        std::future::pending::<()>().await;
+    });
+    poll_fn(|cx| {
+        let _ = advance.as_mut().poll(cx);
+        match serving.as_mut().poll(cx) {
+            Poll::Pending if streams.lock().is_finished() => Poll::Ready(None),
+            polled => polled.map(Some),
         }
-    }
-    serving.await
+    })
+    .await
 }
 
 async fn serve_h1<S, H, F, B>(

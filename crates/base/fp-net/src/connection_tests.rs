@@ -264,17 +264,14 @@ async fn what_is_in_flight_completes_and_the_end_lingers() {
 /// HTTP/2 frames as they are on the wire.
 impl Rig {
     async fn frame(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        let len = payload.len() as u32;
-        let mut bytes = len.to_be_bytes()[1..].to_vec();
-        bytes.extend([kind, flags]);
-        bytes.extend(stream.to_be_bytes());
-        bytes.extend(payload);
+        let bytes = crate::frame::encode(kind, flags, stream, payload);
         self.client.write_all(&bytes).await.expect("send a frame");
     }
 
     async fn begin_h2(&mut self) {
         self.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
-        self.frame(4, 0, 0, &[]).await;
+        // ENABLE_PUSH is 0.
+        self.frame(4, 0, 0, &[0, 2, 0, 0, 0, 0]).await;
     }
 
     /// `GET`, whole, of a path that is written as it is.
@@ -435,4 +432,68 @@ async fn a_handler_sends_an_http2_client_away() {
         0.0 GOAWAY 0x1 0
         0.0 end
     "#]]);
+}
+
+/// A connection that begins as httpx does, one byte at a time.
+async fn python() -> Rig {
+    let mut rig = Rig::new(true);
+    rig.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
+    let settings = [(1, 4096_u32), (2, 0), (4, 65_535), (5, 16_384), (3, 100), (6, 65_536)];
+    let settings = settings.map(|(id, value)| [&[0, id][..], &value.to_be_bytes()].concat());
+    for byte in crate::frame::encode(4, 0, 0, &settings.concat()) {
+        rig.client.write_u8(byte).await.expect("send");
+        tokio::task::yield_now().await;
+    }
+    rig
+}
+
+#[tokio::test(start_paused = true)]
+async fn python_gets_its_responses_and_then_one_goaway() {
+    let mut rig = python().await;
+    rig.request(1, "/slow").await;
+    rig.wait(1).await;
+    rig.leave(95);
+    rig.wait(1).await;
+    rig.request(3, "/").await;
+    rig.wait(1).await;
+    rig.go.notify_one();
+    rig.frames("end").await;
+    rig.check(expect![[r#"
+        1.0 told to leave
+        3.0 HEADERS 1
+        3.0 DATA 1 "ok"
+        3.2 GOAWAY 0x1 0
+        3.2 end
+    "#]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_python_connection_stays_open_until_its_time_is_up() {
+    let mut rig = python().await;
+    rig.request(1, "/").await;
+    rig.frames("DATA 1").await;
+    rig.leave(10);
+    rig.frames("end").await;
+    rig.check(expect![[r#"
+        0.0 HEADERS 1
+        0.0 DATA 1 "ok"
+        0.0 told to leave
+        10.2 GOAWAY 0x1 0
+        10.2 end
+    "#]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn python_is_not_sent_away_while_it_watches() {
+    let mut rig = python().await;
+    rig.request(1, "/slow").await;
+    rig.request(3, "/away").await;
+    rig.frames("DATA 3").await;
+    rig.request(5, "/").await;
+    rig.frames("DATA 5").await;
+    rig.go.notify_one();
+    rig.frames("DATA 1").await;
+    rig.request(7, "/").await;
+    rig.frames("end").await;
+    assert!(rig.told.ends_with("0.2 GOAWAY 0x5 0\n0.2 end\n"), "{}", rig.told);
 }

@@ -7,6 +7,7 @@
 
 use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -71,16 +72,19 @@ impl Farewell {
         }
     }
 
-    /// Returns when GOAWAY is to be sent, if ever.
-    pub(crate) async fn moment(&self) {
+    /// Returns when the client should be sent away, if ever.
+    pub(crate) async fn wanted(&self) {
         tokio::select! {
             () = self.due.notified() => {}
             () = self.unanswered() => {}
         }
-        // Where requests never cease for long, a shorter pause will do.
-        for pause in [limits::QUIET, limits::QUIET / 4] {
+    }
+
+    /// Waits for a pause in the client's requests: see [`limits::PAUSES`].
+    pub(crate) async fn pause(&self, pauses: &[(Duration, Duration)]) {
+        for &(pause, patience) in pauses {
             let quiet = async { while timeout(pause, self.arrived.notified()).await.is_ok() {} };
-            if timeout(limits::ANSWER_HELD / 2, quiet).await.is_ok() {
+            if timeout(patience, quiet).await.is_ok() {
                 return;
             }
         }

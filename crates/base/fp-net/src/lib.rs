@@ -7,9 +7,12 @@
 
 mod clear;
 mod connection;
+mod cutoff;
 pub mod dial;
+mod eviction;
 mod farewell;
-mod frames;
+mod frame;
+mod frame_limits;
 mod framing;
 pub mod limits;
 pub mod listener;
@@ -19,6 +22,7 @@ mod stream;
 pub mod tls;
 mod unsent;
 
+pub use cutoff::BlocksConnection;
 pub use dial::Dialer;
 pub use listener::{BindOptions, Listener};
 pub use serve::{Drained, Serving, serve, serve_clear};

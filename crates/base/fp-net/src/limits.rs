@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-/// Connections that are open at once; beyond it none is accepted until one ends.
-pub const CONNECTIONS_MAX: usize = 20_000;
+/// Connections that are open at once. At the limit, the user with the most loses some. It is below
+/// the limit of a front, which cannot tell users apart.
+pub const CONNECTIONS_MAX: usize = 18_000;
 /// Connections that the kernel holds for us while we are busy.
 pub const BACKLOG: u32 = 1024;
 /// From the accepted socket to the end of the TLS handshake.
@@ -22,10 +23,18 @@ pub const NEW_GRACE: Duration = Duration::from_secs(5);
 /// HTTP/2: how long a connection that is left waits for an answer to send GOAWAY in front of. A
 /// client that asks less often seldom asks just when GOAWAY comes.
 pub const ANSWER_AWAITED: Duration = Duration::from_millis(200);
-/// HTTP/2: how long no request has come when GOAWAY is sent.
-pub const QUIET: Duration = Duration::from_millis(10);
-/// HTTP/2: how long answers are held for that, at most.
-pub const ANSWER_HELD: Duration = Duration::from_millis(100);
+/// HTTP/2: the pause in a client's requests that a GOAWAY waits for, and how long it waits for it
+/// before a shorter one will do. Responses are held back meanwhile.
+pub const PAUSES: &[(Duration, Duration)] = LONG_PAUSES.split_at(1).1;
+/// The same for Node and Python. Their event loops fail a request that begins in the turn in which
+/// they read the GOAWAY, and a turn can be long.
+pub const LONG_PAUSES: &[(Duration, Duration)] = &[
+    (Duration::from_millis(200), Duration::from_millis(500)),
+    (Duration::from_millis(10), Duration::from_millis(50)),
+    (Duration::from_micros(2500), Duration::from_millis(50)),
+];
+/// HTTP/2: how long a server that shuts down waits until it has sent every GOAWAY.
+pub const GOAWAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// From the decision to close an idle connection, or one whose client does not read, to its end.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long, and for how many bytes, a client that was told to leave is listened to at the end
@@ -52,6 +61,8 @@ pub const EMPTY_FRAMES_PER_SEC: usize = 20_000;
 pub const BYTES_PER_EMPTY_FRAME: usize = 1 << 10;
 /// HTTP/2: streams per connection, when the flag `--http2-max-streams-per-connection` is 0.
 pub const STREAMS_MAX: u32 = 250;
+/// HTTP/2: streams that are tracked for a cutoff. Python's `h2` opens at most 100.
+pub const TRACKED_STREAMS_MAX: usize = 2000;
 /// HTTP/2: how much of one request body may be under way before the handler reads it.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
 /// HTTP/2: the same over all streams of a connection.

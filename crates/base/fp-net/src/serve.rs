@@ -19,6 +19,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::clear;
 use crate::connection;
+use crate::eviction::{self, Connections, Owner};
 use crate::farewell::Leaving;
 use crate::limits;
 use crate::listener::{Io, Listener};
@@ -98,8 +99,7 @@ impl Serving {
     pub async fn leave(&mut self, idle: Duration) {
         self.left.send_replace(Some(Instant::now() + idle));
         // A handshake that stalls is not waited for.
-        let _ =
-            timeout(2 * (limits::ANSWER_AWAITED + limits::ANSWER_HELD), self.untold.recv()).await;
+        let _ = timeout(limits::GOAWAY_TIMEOUT, self.untold.recv()).await;
     }
 
     /// Leaves, if it has not yet and then without idle connections, and waits until every
@@ -134,31 +134,34 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut connections = JoinSet::new();
+    let mut connections = Connections::new(eviction::raise_limit());
     loop {
-        let full = connections.len() >= limits::CONNECTIONS_MAX;
+        let full = connections.is_full();
         tokio::select! {
             biased;
             // The sender is gone or said leave: either way nobody more is let in.
-            _ = leaving.left.changed() => return connections,
+            _ = leaving.left.changed() => return connections.into_tasks(),
             Some(_) = connections.join_next() => {}
             accepted = listener.accept(), if !full => match accepted {
                 Ok((stream, addr)) => {
                     let (tls, handler, leaving) = (tls.clone(), handler.clone(), leaving.clone());
-                    connections.spawn(async move {
+                    let owner = Owner::default();
+                    connections.spawn(owner.clone(), async move {
+                        let peer = |cert| Arc::new(Peer { owner, ..Peer::new(addr, cert) });
                         match tls {
                             Some(tls) => {
-                                let Some((stream, peer)) = handshake(stream, addr, &tls).await
+                                let Some((stream, cert)) = handshake(stream, addr, &tls).await
                                 else {
                                     return;
                                 };
                                 let h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
                                 let stream = Stream::new(stream);
+                                let peer = peer(cert);
                                 connection::serve(stream, h2, peer, streams_max, handler, leaving).await;
                             }
                             None => {
                                 let Some((h2, stream)) = sniffed(stream, addr).await else { return };
-                                let peer = Arc::new(Peer::new(addr, ClientCert::None));
+                                let peer = peer(ClientCert::None);
                                 connection::serve(stream, h2, peer, streams_max, handler, leaving).await;
                             }
                         }
@@ -192,13 +195,13 @@ async fn handshake(
     stream: Box<dyn Io>,
     addr: std::net::SocketAddr,
     tls: &Tls,
-) -> Option<(TlsStream<Box<dyn Io>>, Arc<Peer>)> {
+) -> Option<(TlsStream<Box<dyn Io>>, ClientCert)> {
     let config = tls.current();
     let accept = TlsAcceptor::from(config.server.clone()).accept(stream);
     match timeout(limits::HANDSHAKE_TIMEOUT, accept).await {
         Ok(Ok(stream)) => {
             let cert = config.check(stream.get_ref().1.peer_certificates());
-            Some((stream, Arc::new(Peer::new(addr, cert))))
+            Some((stream, cert))
         }
         Ok(Err(error)) => {
             tracing::debug!(%addr, %error, "TLS handshake");

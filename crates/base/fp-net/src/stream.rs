@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Sleep, sleep};
 
-use crate::frames::Frames;
+use crate::frame_limits::FrameLimits;
 use crate::framing::Gate;
 use crate::limits;
 use crate::phase::Phase;
@@ -39,7 +39,7 @@ pub(crate) struct Stream<S> {
 enum Protocol {
     Unknown,
     Http1 { gate: Gate, phase: Arc<Phase>, head_bytes: usize },
-    Http2(Frames),
+    Http2(FrameLimits),
 }
 
 impl Protocol {
@@ -98,7 +98,7 @@ impl<S> Stream<S> {
     }
 
     pub(crate) fn http2(self) -> Self {
-        Self { protocol: Protocol::Http2(Frames::new()), ..self }
+        Self { protocol: Protocol::Http2(FrameLimits::new()), ..self }
     }
 
     /// Lets other connections have their turn after [`limits::TURN_BYTES`]. A fast client would

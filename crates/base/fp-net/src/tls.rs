@@ -66,11 +66,13 @@ pub struct Peer {
     pub cert: ClientCert,
     /// What the handler found out about `cert`, so that it need not find it out per request.
     pub memo: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// Whose connection this is, for the limit on connections. The handler sets it.
+    pub owner: crate::eviction::Owner,
 }
 
 impl Peer {
     pub fn new(addr: SocketAddr, cert: ClientCert) -> Self {
-        Self { addr, cert, memo: OnceLock::new() }
+        Self { addr, cert, memo: OnceLock::new(), owner: Arc::default() }
     }
 }
 

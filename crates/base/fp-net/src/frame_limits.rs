@@ -3,27 +3,16 @@
 
 use tokio::time::Instant;
 
+use crate::frame::{CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, Header, Piece, Splitter};
 use crate::limits;
-
-const HEADER_BYTES: usize = 9;
-const PREFACE_BYTES: usize = 24;
-const DATA: u8 = 0;
-const HEADERS: u8 = 1;
-const CONTINUATION: u8 = 9;
-const END_STREAM: u8 = 1;
-const END_HEADERS: u8 = 4;
 
 /// The client sends more frames without content than it may.
 #[derive(Debug, thiserror::Error)]
 #[error("too many frames without content")]
 pub(crate) struct Flood;
 
-pub(crate) struct Frames {
-    /// A frame's header, as far as it has come.
-    header: [u8; HEADER_BYTES],
-    n_header: usize,
-    /// Bytes that are still to come and need not be looked at.
-    n_skipped: usize,
+pub(crate) struct FrameLimits {
+    splitter: Splitter,
     /// Of a head whose last frame has not come.
     head_bytes: usize,
     /// How many frames without content may come.
@@ -31,12 +20,10 @@ pub(crate) struct Frames {
     since: Instant,
 }
 
-impl Frames {
+impl FrameLimits {
     pub(crate) fn new() -> Self {
         Self {
-            header: [0; HEADER_BYTES],
-            n_header: 0,
-            n_skipped: PREFACE_BYTES,
+            splitter: Splitter::of_client(),
             head_bytes: 0,
             credit: limits::EMPTY_FRAMES_MAX,
             since: Instant::now(),
@@ -45,22 +32,12 @@ impl Frames {
 
     /// Looks at bytes that were read.
     pub(crate) fn read(&mut self, mut bytes: &[u8]) -> Result<(), Flood> {
-        loop {
-            let skipped = self.n_skipped.min(bytes.len());
-            self.n_skipped -= skipped;
-            bytes = &bytes[skipped..];
-            if bytes.is_empty() {
-                return Ok(());
-            }
-            let taken = (HEADER_BYTES - self.n_header).min(bytes.len());
-            self.header[self.n_header..][..taken].copy_from_slice(&bytes[..taken]);
-            self.n_header += taken;
-            bytes = &bytes[taken..];
-            if self.n_header == HEADER_BYTES {
-                self.n_header = 0;
-                self.frame()?;
+        while let Some(piece) = self.splitter.next(&mut bytes) {
+            if let Piece::Header(header) = piece {
+                self.frame(header)?;
             }
         }
+        Ok(())
     }
 
     /// Bytes were sent: a client acknowledges them.
@@ -73,13 +50,11 @@ impl Frames {
         self.head_bytes
     }
 
-    fn frame(&mut self) -> Result<(), Flood> {
-        let [high, middle, low, kind, flags, ..] = self.header;
-        self.n_skipped = u32::from_be_bytes([0, high, middle, low]) as usize;
+    fn frame(&mut self, Header { len, kind, flags, .. }: Header) -> Result<(), Flood> {
         match kind {
-            DATA if self.n_skipped > 0 || flags & END_STREAM != 0 => {}
+            DATA if len > 0 || flags & END_STREAM != 0 => {}
             HEADERS | CONTINUATION if flags & END_HEADERS != 0 => self.head_bytes = 0,
-            HEADERS | CONTINUATION => self.head_bytes += self.n_skipped,
+            HEADERS | CONTINUATION => self.head_bytes += len,
             _ => return self.spend(),
         }
         Ok(())
@@ -105,12 +80,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::frame::{HEADER_BYTES, PREFACE_BYTES, encode};
 
     fn frame(kind: u8, flags: u8, payload: usize) -> Vec<u8> {
-        let [_, high, middle, low] = (payload as u32).to_be_bytes();
-        let mut bytes = vec![high, middle, low, kind, flags, 0, 0, 0, 1];
-        bytes.resize(HEADER_BYTES + payload, 0xff);
-        bytes
+        encode(kind, flags, 1, &vec![0xff; payload])
     }
 
     #[test]
@@ -123,7 +96,7 @@ mod tests {
             frame(CONTINUATION, END_HEADERS, 7),
         ];
         for step in [1, 5, 4096] {
-            let mut frames = Frames::new();
+            let mut frames = FrameLimits::new();
             let mut seen = Vec::new();
             for bytes in &sent {
                 bytes.chunks(step).for_each(|piece| frames.read(piece).expect("no flood"));
@@ -134,7 +107,7 @@ mod tests {
     }
 
     /// How many pings are taken. The rest of the one that is not is read as well.
-    fn pings(frames: &mut Frames) -> usize {
+    fn pings(frames: &mut FrameLimits) -> usize {
         let ping = frame(6, 0, 8);
         let n = (0..).take_while(|_| frames.read(&ping).is_ok()).count();
         frames.read(&ping[HEADER_BYTES..]).expect("no new frame");
@@ -143,7 +116,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_flood_of_pings_ends() {
-        let mut frames = Frames::new();
+        let mut frames = FrameLimits::new();
         frames.read(&[0; PREFACE_BYTES]).expect("the preface");
         assert_eq!(pings(&mut frames), limits::EMPTY_FRAMES_MAX);
         tokio::time::advance(Duration::from_secs(1)).await;

@@ -1,0 +1,194 @@
+//! Recognises Python's `h2`, tracks its open streams, and filters out those after the cut.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use bytes::BytesMut;
+
+use crate::frame::{self, DATA, HEADERS, Header, Piece, RST_STREAM, SETTINGS, Splitter};
+use crate::limits;
+
+/// The ids in the first SETTINGS frame of httpx, and of plain `h2`. Other libraries send fewer, or
+/// sort them. The User-Agent header would not do, because programs set their own.
+const PYTHON_SETTINGS: [&[u8]; 2] = [&[1, 2, 4, 5, 3, 6], &[1, 2, 4, 5, 8, 3, 6]];
+const SETTING_BYTES: usize = 6;
+
+/// When new streams are refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Cut {
+    #[default]
+    Never,
+    /// As soon as one begins while no other is open, so that it never waits for a watch.
+    WhenIdle,
+    Now,
+    /// Like `Now`, and the connection also closes if no new stream begins.
+    Closing,
+}
+
+#[derive(Default)]
+enum Client {
+    #[default]
+    Unknown,
+    /// The payload of its first SETTINGS frame so far.
+    Introducing(Vec<u8>),
+    Python,
+    /// Its first SETTINGS frame is empty.
+    Node,
+    Other,
+}
+
+#[derive(Default)]
+pub(crate) struct Streams {
+    pub cut: Cut,
+    client: Client,
+    incoming: Splitter,
+    outgoing: Splitter,
+    /// The last stream that hyper has seen.
+    last: u32,
+    /// Streams whose response has not been written completely.
+    open: BTreeSet<u32>,
+    has_refused: bool,
+    /// The frame that is being read belongs to a refused stream.
+    is_dropping: bool,
+    /// Refused streams whose body is incomplete, and how much of their window they have used.
+    uploading: BTreeMap<u32, u32>,
+    /// How much of the connection's window refused streams have used.
+    dropped_bytes: u32,
+}
+
+impl Streams {
+    pub fn new() -> Self {
+        Self { incoming: Splitter::of_client(), ..Self::default() }
+    }
+
+    pub fn needs_cutoff(&self) -> bool {
+        matches!(self.client, Client::Python)
+    }
+
+    pub fn is_other_client(&self) -> bool {
+        matches!(self.client, Client::Node | Client::Other)
+    }
+
+    pub fn is_node(&self) -> bool {
+        matches!(self.client, Client::Node)
+    }
+
+    /// Whether the GOAWAY is due. httpx does not read idle connections and would fail on a closed
+    /// one, so it is told when it sends its next request.
+    pub fn is_finished(&self) -> bool {
+        let is_due = self.has_refused || self.cut == Cut::Closing;
+        is_due && self.open.is_empty() && self.outgoing.is_between_frames()
+    }
+
+    pub fn is_uploading(&self) -> bool {
+        !self.uploading.is_empty()
+    }
+
+    /// Reads bytes from the client, and appends those that hyper may see to `admitted`.
+    pub fn read(&mut self, mut bytes: &[u8], admitted: &mut BytesMut) -> io::Result<()> {
+        while !self.is_other_client()
+            && let Some(piece) = self.incoming.next(&mut bytes)
+        {
+            self.recognise(&piece);
+            match piece {
+                Piece::Header(header) => {
+                    self.is_dropping = !self.admit(header);
+                    if !self.is_dropping {
+                        admitted.extend_from_slice(&header.to_bytes());
+                    }
+                }
+                Piece::Payload(_) if self.is_dropping => {}
+                Piece::Payload(payload) => admitted.extend_from_slice(payload),
+            }
+        }
+        admitted.extend_from_slice(bytes);
+        match self.open.len() + self.uploading.len() > limits::TRACKED_STREAMS_MAX {
+            true => Err(io::Error::other("too many streams")),
+            false => Ok(()),
+        }
+    }
+
+    /// Reads bytes that hyper has written.
+    pub fn wrote(&mut self, mut bytes: &[u8]) {
+        while let Some(piece) = self.outgoing.next(&mut bytes) {
+            if let Piece::Header(header) = piece
+                && header.ends_stream()
+            {
+                self.open.remove(&header.stream);
+            }
+        }
+    }
+
+    /// The frames that let refused streams send the rest of their bodies.
+    pub fn window_updates(&mut self) -> Vec<u8> {
+        let windows = self.uploading.iter_mut().chain([(&0, &mut self.dropped_bytes)]);
+        let update = |(stream, used): (&u32, &mut u32)| {
+            frame::encode(frame::WINDOW_UPDATE, 0, *stream, &std::mem::take(used).to_be_bytes())
+        };
+        windows.filter(|(_, used)| **used > 0).flat_map(update).collect()
+    }
+
+    pub fn goaway(&self) -> Vec<u8> {
+        const NO_ERROR: [u8; 4] = [0; 4];
+        frame::encode(frame::GOAWAY, 0, 0, &[self.last.to_be_bytes(), NO_ERROR].concat())
+    }
+
+    fn recognise(&mut self, piece: &Piece<'_>) {
+        match (&mut self.client, piece) {
+            (Client::Unknown, Piece::Header(header)) => {
+                let fits =
+                    PYTHON_SETTINGS.iter().any(|ids| header.len == ids.len() * SETTING_BYTES);
+                self.client = match header.kind == SETTINGS && fits {
+                    true => Client::Introducing(Vec::new()),
+                    false if header.len == 0 => Client::Node,
+                    false => Client::Other,
+                };
+            }
+            (Client::Introducing(settings), Piece::Payload(payload)) => {
+                settings.extend_from_slice(payload);
+                if self.incoming.is_between_frames() {
+                    let ids: Vec<u8> = settings.chunks_exact(SETTING_BYTES).map(|s| s[1]).collect();
+                    let is_python = PYTHON_SETTINGS.contains(&ids.as_slice());
+                    self.client = if is_python { Client::Python } else { Client::Other };
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Decides whether hyper sees a frame.
+    fn admit(&mut self, header: Header) -> bool {
+        if header.stream <= self.last {
+            if header.kind == RST_STREAM {
+                self.open.remove(&header.stream);
+            }
+            return true;
+        }
+        if header.kind == HEADERS && self.refuses() {
+            self.has_refused = true;
+            self.uploading.insert(header.stream, 0);
+        } else if header.kind == HEADERS {
+            self.last = header.stream;
+            self.open.insert(header.stream);
+        } else if header.kind == DATA {
+            let of_stream = self.uploading.get_mut(&header.stream);
+            for used in of_stream.into_iter().chain([&mut self.dropped_bytes]) {
+                *used = used.saturating_add(header.len as u32);
+            }
+        }
+        if header.ends_stream() {
+            self.uploading.remove(&header.stream);
+        }
+        !self.has_refused
+    }
+
+    fn refuses(&self) -> bool {
+        let is_cut = match self.cut {
+            Cut::Never => false,
+            Cut::WhenIdle => self.open.is_empty(),
+            Cut::Now | Cut::Closing => true,
+        };
+        // httpx does not retry after a GOAWAY that names stream 0, so the first one is served.
+        is_cut && self.last > 0
+    }
+}
