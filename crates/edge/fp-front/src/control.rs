@@ -39,6 +39,8 @@ pub enum Request {
         #[serde(rename = "deadlineSeconds", default, skip_serializing_if = "Option::is_none")]
         deadline_secs: Option<u32>,
     },
+    /// Closes each connection of a slot that is not live, at its next pause between requests.
+    Close { slot: SlotName },
     /// The caller is a front and gets the sockets.
     Take {},
 }
@@ -248,7 +250,7 @@ mod tests {
             Malformed: a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not "B!"
             Malformed: unknown field `force`, expected `slot`
             Malformed: invalid value: integer `-1`, expected u32
-            Malformed: unknown variant `stop`, expected one of `status`, `set`, `flip`, `standby`, `drain`, `take`
+            Malformed: unknown variant `stop`, expected one of `status`, `set`, `flip`, `standby`, `drain`, `close`, `take`
             Version: this front speaks version 1, not 2
             Malformed: a request is an object with a version
             Malformed: a request is an object with a version

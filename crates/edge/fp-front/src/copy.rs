@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 
 use crate::limits;
 use crate::pipes::{Pipe, Pipes};
+use crate::traffic::{Side, Traffic};
 
 thread_local! {
     /// What one read takes. It is used within one poll only, so every connection that the thread
@@ -33,11 +34,16 @@ pub enum End {
 }
 
 /// Copies until the end. Both sockets are still open then; closing or resetting is the caller's.
-pub async fn both_ways(a: &mut TcpStream, b: &mut TcpStream, pipes: &Arc<Pipes>) -> End {
+pub async fn both_ways(
+    client: &mut TcpStream,
+    server: &mut TcpStream,
+    pipes: &Arc<Pipes>,
+    traffic: &Traffic,
+) -> End {
     let (mut up, mut down) = (Flow::new(), Flow::new());
     poll_fn(|cx| {
-        let there = up.poll(cx, a, b, pipes);
-        let back = down.poll(cx, b, a, pipes);
+        let there = up.poll(cx, client, server, pipes, || traffic.record(Side::Client));
+        let back = down.poll(cx, server, client, pipes, || traffic.record(Side::Server));
         match (there, back) {
             (Poll::Ready(End::Died), _) | (_, Poll::Ready(End::Died)) => Poll::Ready(End::Died),
             (Poll::Ready(End::Closed), Poll::Ready(End::Closed)) => Poll::Ready(End::Closed),
@@ -85,6 +91,7 @@ impl Flow {
         source: &mut TcpStream,
         sink: &mut TcpStream,
         pipes: &Arc<Pipes>,
+        on_read: impl Fn(),
     ) -> Poll<End> {
         loop {
             if matches!(self.stage, Stage::Ended) {
@@ -102,7 +109,7 @@ impl Flow {
             }
             match ready!(self.poll_fetch(cx, source, sink, pipes)) {
                 Ok(0) => self.stage = Stage::Ending,
-                Ok(_) => {}
+                Ok(_) => on_read(),
                 Err(_) => return Poll::Ready(End::Died),
             }
         }

@@ -20,7 +20,9 @@ mod slot_file;
 mod slots;
 pub mod systemd;
 mod takeover;
+mod traffic;
 
+pub use folder::socket_path;
 pub use front::{Ended, Error, Front, FrontOptions, Running, read_slots, run};
 pub use slot_file::NAME as SLOT_FILE_NAME;
 pub use slots::{Kind, Refused, Slot, SlotName, SlotTable};

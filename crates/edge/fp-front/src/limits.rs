@@ -18,6 +18,8 @@ pub const FAIL_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a connection that the live slot refused waits for another to become live: the time
 /// above, and that of the slot file.
 pub const FAIL_OVER_WAIT: Duration = Duration::from_secs(1);
+/// Refused connections are logged once in this time.
+pub const REFUSAL_LOG_SECS: u64 = 10;
 /// Words of dead slots that wait. One is enough; what finds no room is the same word again.
 pub const ALARMS_MAX: usize = 1;
 /// A peer that is silent this long is asked whether it is there, then every [`KEEPALIVE_INTERVAL`];

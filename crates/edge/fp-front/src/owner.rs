@@ -43,7 +43,6 @@ pub struct Parts {
 
 pub struct Owner {
     parts: Parts,
-    started: Instant,
     /// Slots that are drained, and when what is left of their connections is reset.
     drains: BTreeMap<SlotName, Option<Instant>>,
 }
@@ -80,7 +79,7 @@ fn publish(relay: &Relay, table: &SlotTable, gauges: &mut Gauges) {
 
 impl Owner {
     pub fn new(parts: Parts) -> Self {
-        Self { parts, started: Instant::now(), drains: BTreeMap::new() }
+        Self { parts, drains: BTreeMap::new() }
     }
 
     /// Serves commands until it is stopped or has handed over, then ends the front.
@@ -101,7 +100,7 @@ impl Owner {
                 biased;
                 // Without anybody left who could stop it, a front serves on.
                 Ok(_) = stop.wait_for(|stop| *stop) => break Ended::Stopped,
-                () = sleep_until(due.unwrap_or(self.started)), if due.is_some() => {
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                     self.reset_due();
                     continue;
                 }
@@ -154,6 +153,11 @@ impl Owner {
                 self.drains.remove(&slot);
                 Ok(())
             }
+            Request::Close { slot } => {
+                self.change(self.parts.table.without_standby(&slot)?).await?;
+                self.parts.gauges.get(&slot).into_iter().for_each(|gauge| gauge.close());
+                Ok(())
+            }
             Request::Drain { slot, deadline_secs } => {
                 self.change(self.parts.table.without_standby(&slot)?).await?;
                 let deadline = deadline_secs.map(|secs| {
@@ -200,7 +204,7 @@ impl Owner {
         let Some((standby, address)) = self.parts.table.instead_of(dead) else { return };
         let standby = standby.clone();
         if !matches!(timeout(limits::FAIL_OVER_TIMEOUT, dial(address)).await, Ok(Ok(_))) {
-            tracing::warn!(%dead, %standby, "the live slot refuses, and so does the standby");
+            tracing::debug!(%dead, %standby, "the live slot refuses, and so does the standby");
             return;
         }
         let changed = match self.parts.table.with_active(&standby) {
@@ -252,7 +256,7 @@ impl Owner {
             standby: table.standby().cloned(),
             fail_over: self.parts.alarms.is_some(),
             generation: table.generation(),
-            uptime_seconds: self.started.elapsed().as_secs(),
+            uptime_seconds: relay.started.elapsed().as_secs(),
             connections: Connections {
                 open: relay.n_open(),
                 limit: relay.limits.connections,

@@ -10,12 +10,13 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::copy::{End, both_ways};
 use crate::limits::{self, Limits};
 use crate::pipes::Pipes;
 use crate::slots::SlotName;
+use crate::traffic::Traffic;
 
 /// What connections share, and what is read of them.
 pub struct Relay {
@@ -25,6 +26,9 @@ pub struct Relay {
     pub n_accepted: AtomicU64,
     /// Connections that no slot took.
     pub n_refused: AtomicU64,
+    pub started: Instant,
+    /// The last period of [`limits::REFUSAL_LOG_SECS`] in which a refusal was logged.
+    logged_period: AtomicU64,
     /// Who is told of a live slot that refuses, and may make another live.
     alarm: Option<mpsc::Sender<SlotName>>,
     all: Arc<Gauge>,
@@ -45,6 +49,7 @@ pub struct Target {
 pub struct Gauge {
     n_open: AtomicU32,
     reset: watch::Sender<()>,
+    close: watch::Sender<()>,
 }
 
 impl Relay {
@@ -54,6 +59,8 @@ impl Relay {
             limits,
             n_accepted: AtomicU64::new(0),
             n_refused: AtomicU64::new(0),
+            started: Instant::now(),
+            logged_period: AtomicU64::new(0),
             alarm,
             all: Arc::default(),
             permits: Arc::new(Semaphore::new(limits.connections as usize)),
@@ -108,14 +115,24 @@ impl Relay {
         self.n_accepted.fetch_add(1, Ordering::Relaxed);
         let _counted = Counted::new(&self.all);
         let Some((mut server, counted)) = self.connect().await else {
-            self.n_refused.fetch_add(1, Ordering::Relaxed);
+            self.count_refusal();
             reset_when_closed(&client);
             return;
         };
         let mut told = counted.0.reset.subscribe();
+        let mut close = counted.0.close.subscribe();
+        let traffic = Traffic::default();
+        let closable = async {
+            // The gauge outlives the connection, so this cannot fail.
+            let _ = close.changed().await;
+            traffic.pause().await;
+        };
         let end = tokio::select! {
-            end = both_ways(&mut client, &mut server, &self.pipes) => end,
+            biased;
             _ = told.changed() => End::Died,
+            // Copy first, so that a pause is judged with all bytes that have arrived.
+            end = both_ways(&mut client, &mut server, &self.pipes, &traffic) => end,
+            () = closable => End::Closed,
         };
         if end == End::Died {
             reset_when_closed(&client);
@@ -154,9 +171,20 @@ impl Relay {
         }
         None
     }
-}
 
-impl Relay {
+    fn count_refusal(&self) {
+        let refused = self.n_refused.fetch_add(1, Ordering::Relaxed) + 1;
+        let period = 1 + self.started.elapsed().as_secs() / limits::REFUSAL_LOG_SECS;
+        if self.logged_period.fetch_max(period, Ordering::Relaxed) >= period {
+            return;
+        }
+        let why = match &*self.live.borrow() {
+            Some(live) => format!("slot {} does not accept them at {}", live.slot, live.address),
+            None => "no slot is live".to_owned(),
+        };
+        tracing::warn!(refused, "refusing connections: {why}; `ferroplane roll` starts a new slot");
+    }
+
     /// Tells that a slot is dead, and waits for another to become live, not for long.
     async fn await_other(&self, dead: &SlotName, live: &watch::Receiver<Option<Arc<Target>>>) {
         let Some(alarm) = &self.alarm else { return };
@@ -169,6 +197,11 @@ impl Relay {
 impl Gauge {
     pub fn n_open(&self) -> u32 {
         self.n_open.load(Ordering::Relaxed)
+    }
+
+    /// Closes each connection that is open now, at its next pause between requests.
+    pub fn close(&self) {
+        self.close.send_replace(());
     }
 
     /// Resets the connections that are open now; later ones are not touched.

@@ -2,12 +2,13 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::{Arg, ArgMatches, Command, value_parser};
-use fp_front::SlotName;
 use fp_front::control::{Client, Status};
+use fp_front::{SlotName, limits};
 
 pub fn commands() -> [Command; 2] {
     let folder = || {
@@ -37,17 +38,30 @@ pub fn run(name: &str, given: &ArgMatches) -> Result<()> {
     let status = match name {
         "flip" => {
             let slot = given.get_one::<SlotName>("slot").context("no slot")?;
+            let known = runtime.block_on(front.status())?.slots.remove(slot);
+            if let Some(address) = known.map(|slot| slot.address).filter(|at| !accepts(at)) {
+                bail!(
+                    "slot {slot} does not accept connections at {address}; `ferroplane roll` starts a new slot"
+                );
+            }
             runtime.block_on(front.flip(slot))?
         }
         _ => runtime.block_on(front.status())?,
     };
-    std::io::stdout().write_all(table(&status).as_bytes()).context("print the status")
+    std::io::stdout().write_all(table(&status, accepts).as_bytes()).context("print the status")
 }
 
-fn table(status: &Status) -> String {
+fn accepts(address: &SocketAddr) -> bool {
+    TcpStream::connect_timeout(address, limits::FAIL_OVER_TIMEOUT).is_ok()
+}
+
+fn table(status: &Status, accepts: fn(&SocketAddr) -> bool) -> String {
     let connections = &status.connections;
     let (open, limit) = (connections.open, connections.limit);
     let mut out = format!("{}: {open} of {limit} connections", status.listen);
+    if connections.refused > 0 {
+        let _ = write!(out, ", {} refused", connections.refused);
+    }
     if !status.fail_over {
         out.push_str("; does not switch to the standby by itself (--fail-over)");
     }
@@ -59,11 +73,16 @@ fn table(status: &Status) -> String {
         let role = match (status.live.as_ref(), status.standby.as_ref()) {
             (Some(live), _) if live == name => "live",
             (_, Some(standby)) if standby == name => "standby",
-            _ if slot.draining => "draining",
             _ => "-",
         };
+        let state = match accepts(&slot.address) {
+            _ if slot.draining && slot.open > 0 => "draining",
+            true => "up",
+            false => "down",
+        };
         let (address, open, binary) = (slot.address, slot.open, &slot.binary);
-        let _ = writeln!(out, "{name:<6} {role:<9} {address:<21} {open:>6} open  {binary}");
+        let _ =
+            writeln!(out, "{name:<6} {role:<8} {state:<9} {address:<21} {open:>6} open  {binary}");
     }
     out
 }
@@ -95,10 +114,10 @@ mod tests {
         let status: Status = serde_json::from_value(status).expect("a status");
         expect![[r#"
             127.0.0.1:6443: 12 of 8000 connections; does not switch to the standby by itself (--fail-over)
-            a draining  127.0.0.1:1                2 open  /bin/x
-            b live      127.0.0.1:2               10 open  /bin/x
-            c standby   127.0.0.1:3                0 open  /bin/x
+            a -        draining  127.0.0.1:1                2 open  /bin/x
+            b live     up        127.0.0.1:2               10 open  /bin/x
+            c standby  down      127.0.0.1:3                0 open  /bin/x
         "#]]
-        .assert_eq(&table(&status));
+        .assert_eq(&table(&status, |address| address.port() == 2));
     }
 }

@@ -16,6 +16,8 @@ use crate::slots::SlotName;
 pub enum ClientError {
     #[error("no front answers at {path}: start one with `ferroplane front`", path = path.display())]
     Reach { path: PathBuf, source: io::Error },
+    #[error("cannot open {path}: run this command as the front's user", path = path.display())]
+    Denied { path: PathBuf, source: io::Error },
     #[error("the front at {path} does not answer", path = path.display())]
     Silent { path: PathBuf },
     #[error("the front's answer is not understood")]
@@ -67,6 +69,11 @@ impl Client {
         self.ask(&Request::Drain { slot: slot.clone(), deadline_secs }).await
     }
 
+    /// Closes a slot's connections between requests, so that their clients reconnect.
+    pub async fn close(&self, slot: &SlotName) -> Result<Status, ClientError> {
+        self.ask(&Request::Close { slot: slot.clone() }).await
+    }
+
     /// A front that ends has not done what it was asked; the one that replaces it will.
     async fn ask(&self, request: &Request) -> Result<Status, ClientError> {
         for _ in 1..limits::CONTROL_TRIES {
@@ -84,7 +91,12 @@ impl Client {
         let answered = tokio::time::timeout(limits::CONTROL_ANSWER_TIMEOUT, self.exchange(request));
         let silent = || ClientError::Silent { path: self.path.clone() };
         let text = answered.await.map_err(|_| silent())?;
-        let text = text.map_err(|source| ClientError::Reach { path: self.path.clone(), source })?;
+        let text = text.map_err(|source| match source.kind() {
+            io::ErrorKind::PermissionDenied => {
+                ClientError::Denied { path: self.path.clone(), source }
+            }
+            _ => ClientError::Reach { path: self.path.clone(), source },
+        })?;
         if text.is_empty() {
             return Err(silent());
         }

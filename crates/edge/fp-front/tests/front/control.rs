@@ -38,7 +38,7 @@ async fn what_is_no_request_is_answered_with_an_error() {
     }
     expect![[r#"
         {"version":1,"error":{"code":"Malformed","message":"a request is an object with a version"}}
-        {"version":1,"error":{"code":"Malformed","message":"unknown variant `explode`, expected one of `status`, `set`, `flip`, `standby`, `drain`, `take`"}}
+        {"version":1,"error":{"code":"Malformed","message":"unknown variant `explode`, expected one of `status`, `set`, `flip`, `standby`, `drain`, `close`, `take`"}}
         {"version":1,"error":{"code":"Version","message":"this front speaks version 1, not 7"}}
         {"version":1,"error":{"code":"UnknownSlot","message":"there is no slot b"}}
         {"version":1,"error":{"code":"Malformed","message":"expected ident at line 1 column 2"}}
