@@ -1,5 +1,5 @@
 //! The one binary: `ferroplane start`, `ferroplane store`, `ferroplane front`,
-//! `ferroplane roll`, and the kubectl plugins by the name it is called.
+//! `ferroplane roll`, `ferroplane supervise`, and the kubectl plugins by the name it is called.
 
 mod address;
 mod admin;
@@ -24,6 +24,7 @@ mod root_dir;
 mod series;
 mod start;
 mod store;
+mod supervise;
 mod surface;
 mod threads;
 mod version;
@@ -70,6 +71,10 @@ fn main() -> ExitCode {
             front::run(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
         Some(("roll", given)) => roll::run(given).map_or_else(|error| fail(&error), ExitCode::from),
+        Some(("supervise", given)) => {
+            keep_pages_small();
+            supervise::run(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        }
         Some((fp_roll::process::COMMAND, given)) => {
             roll::exec(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
@@ -98,6 +103,7 @@ fn command(called: &str) -> Command {
         .subcommand(store::command())
         .subcommand(front::command())
         .subcommand(roll::command())
+        .subcommand(supervise::command())
         .subcommand(roll::exec_command())
         .subcommand(manifest::command())
 }

@@ -1,5 +1,6 @@
 //! `ferroplane roll`: flags, and the wiring of [`fp_roll`].
 
+use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,12 +8,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use fp_front::Kind;
-use fp_front::control::Client;
 use fp_roll::begin::{self, Refused, Request};
+use fp_roll::context::{self, Settings};
+use fp_roll::error::Error;
 use fp_roll::events::Events;
-use fp_roll::execute::{Execution, Outcome, Settings};
-use fp_roll::layout::Layout;
-use fp_roll::{plan, process};
+use fp_roll::execute::{Execution, Outcome};
+use fp_roll::journal::Journal;
+use fp_roll::{lock, plan, process};
 
 use fp_object::duration;
 
@@ -37,6 +39,7 @@ pub fn command() -> Command {
         .arg(text("to", "PROGRAM", "What runs in the new slot [default: what the last roll ran, at first this program]").value_parser(value_parser!(PathBuf)))
         .arg(text("kind", "KIND", "What --to is [default: ferroplane]").value_parser(["ferroplane", "kcp"]))
         .arg(text("store", "STORE", "The store of all slots, as --etcd-servers of start says it; needed the first time"))
+        .arg(text("store-password-file", "FILE", "A file with the PostgreSQL password, which keeps it out of the process list [default: as before]").value_parser(value_parser!(PathBuf)))
         .arg(text("public-url", "URL", "What clients call the front [default: https:// and its address]"))
         .arg(switch("with-outage", "Ends the old slot before the new one starts, for programs that do not store alike"))
         .arg(
@@ -81,24 +84,14 @@ pub fn run(given: &ArgMatches) -> Result<u8> {
         Ok(asked) => asked,
         Err(error) => return Ok(refuse(REFUSED, &format!("{error:#}"))),
     };
-    let layout = Layout::new(&folder);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("start threads")?;
-    let front = Client::new(&folder);
-    let status = match runtime.block_on(front.status()) {
-        Ok(status) => status,
-        Err(error) => return Ok(refuse(REFUSED, &format!("{:#}", anyhow::Error::new(error)))),
-    };
-    let lock = begin::lock(&layout);
-    let begun = lock.and_then(|lock| Ok((lock, begin::begin(&layout, &request, &status)?)));
-    let (_lock, begun) = match begun {
+    let cx =
+        context::Context::new(&folder, Events::new(json), settings).context("start threads")?;
+    let (_lock, begun) = match prepare(&cx, &request) {
         Ok(begun) => begun,
         Err(error) => {
             let code = match error {
-                Refused::Busy { .. } => BUSY,
-                Refused::Pair(_) => PAIR_REFUSED,
+                Error::Lock(lock::Error::Busy { .. }) => BUSY,
+                Error::Refused(Refused::Pair(_)) => PAIR_REFUSED,
                 _ => REFUSED,
             };
             return Ok(refuse(code, &format!("{:#}", anyhow::Error::new(error))));
@@ -109,16 +102,25 @@ pub fn run(given: &ArgMatches) -> Result<u8> {
         std::io::stdout().lock().write_all(lines.as_bytes()).context("print the plan")?;
         return Ok(0);
     }
-    let events = Events::new(json);
-    let execution = Execution::new(&layout, begun, (front, &runtime), &events, settings);
-    Ok(end(&events, execution.run()))
+    Ok(end(&cx.events, Execution::new(&cx, begun).run()))
+}
+
+fn prepare(cx: &context::Context, request: &Request) -> Result<(File, Journal), Error> {
+    cx.wait_for_front()?;
+    let lock = lock::for_roll(&cx.layout)?;
+    // Asked under the lock: the supervisor may have changed the live slot.
+    Ok((lock, begin::begin(&cx.layout, request, &cx.status()?)?))
 }
 
 fn end(events: &Events, outcome: Outcome) -> u8 {
     let (name, code, text) = match outcome {
         Outcome::Done { slot } => ("done", 0, format!("slot {slot} serves")),
         Outcome::RolledBack { reason } => ("rolled-back", ROLLED_BACK, reason),
-        Outcome::Hand { reason } => ("hand", HAND, reason),
+        Outcome::Hand { reason } => (
+            "hand",
+            HAND,
+            format!("{reason}; fix the cause, then run `ferroplane roll` to continue"),
+        ),
     };
     events.end(name, code, &text);
     if code == 0 { 0 } else { refuse(code, &text) }
@@ -153,14 +155,20 @@ fn asked(given: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
         kind: text("kind").map(|kind| if kind == "kcp" { Kind::Kcp } else { Kind::Ferroplane }),
         flags,
         store: text("store"),
+        password_file: path("store-password-file").map(absolute).transpose()?,
         public_url: text("public-url"),
         outage: given.get_flag("with-outage"),
         standby: given.get_one::<bool>("standby").copied(),
         go_back: given.get_flag("back"),
         id: id(),
     };
-    let settings =
-        Settings { exec, ready_timeout, probe_timeout, wait: !given.get_flag("no-wait") };
+    let settings = Settings {
+        exec,
+        ready_timeout,
+        probe_timeout,
+        wait: !given.get_flag("no-wait"),
+        is_supervisor: false,
+    };
     Ok((request, settings, absolute(folder)?))
 }
 

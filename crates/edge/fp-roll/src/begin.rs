@@ -1,23 +1,21 @@
 //! The beginning of a roll: what was asked, checked against what there is, before anything is done.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::net::SocketAddr;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use fp_front::control::Status;
 use fp_front::{Kind, SlotName};
-use rustix::fs::{FlockOperation, flock};
 
 use crate::config::{self, Config, Program, Unusable};
 use crate::files;
 use crate::journal::{Journal, Old, Spec};
-use crate::layout::Layout;
-use crate::limits;
+use crate::layout::{self, Layout};
 use crate::material;
 use crate::pair;
 use crate::process::{self, Process, Role};
+use crate::program;
 
 /// What the caller asks for; what is not said is as in the last roll.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +26,7 @@ pub struct Request {
     pub kind: Option<Kind>,
     pub flags: Option<Vec<String>>,
     pub store: Option<String>,
+    pub password_file: Option<PathBuf>,
     pub public_url: Option<String>,
     pub outage: bool,
     /// A second slot is kept ready.
@@ -51,10 +50,6 @@ pub enum Refused {
     Process(#[from] process::Error),
     #[error("--to={binary}: {why}", binary = binary.display())]
     Binary { binary: PathBuf, why: String },
-    #[error("another roll runs in {folder}", folder = folder.display())]
-    Busy { folder: PathBuf },
-    #[error("lock {path}", path = path.display())]
-    Lock { path: PathBuf, source: std::io::Error },
     #[error(
         "slot {slot} is live, but no roll has made it: flip to a slot of a roll's, or begin in a new folder"
     )]
@@ -67,7 +62,9 @@ pub enum Refused {
         "a roll to {to} is not finished: run `ferroplane roll` without --to to finish it, or with --back to go back"
     )]
     Unfinished { to: String },
-    #[error("there is no roll to go back from")]
+    #[error(
+        "there is no unfinished roll to go back from; to downgrade, run `ferroplane roll --to=<old program>`"
+    )]
     NothingToGoBack,
     #[error(
         "--etcd-prefix={new}: the live slot has {old}, and would not see what the new one writes"
@@ -81,22 +78,6 @@ pub enum Refused {
     OutageStore { store: String },
     #[error(transparent)]
     Pair(#[from] pair::Error),
-}
-
-/// Takes the lock of rolls; it lasts as long as the file is open.
-pub fn lock(layout: &Layout) -> Result<File, Refused> {
-    let path = layout.lock();
-    let failed = |source| Refused::Lock { path: path.clone(), source };
-    let mut options = File::options();
-    let file = options.write(true).create(true).truncate(false).mode(0o600).open(&path);
-    let file = file.map_err(failed)?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
-        Err(e) if e == rustix::io::Errno::WOULDBLOCK => {
-            Err(Refused::Busy { folder: layout.folder().to_owned() })
-        }
-        Err(e) => Err(failed(e.into())),
-    }
 }
 
 /// What the roll is about: a new one, or the one that is not finished. Nothing is written.
@@ -176,7 +157,9 @@ fn settle(
     front: &Status,
 ) -> Result<Config, Refused> {
     let store = match (&request.store, kept) {
-        (Some(asked), Some(kept)) if *asked != kept.store => {
+        (Some(asked), Some(kept))
+            if config::shown_store(asked) != config::shown_store(&kept.store) =>
+        {
             let [asked, have] = [asked, &kept.store].map(|store| config::shown_store(store));
             return Err(Refused::OtherStore { asked, have });
         }
@@ -194,7 +177,14 @@ fn settle(
     let program = program(request, kept)?;
     config::check_flags(&program.flags)?;
     let standby = request.standby.or(kept.map(|kept| kept.standby)).unwrap_or(false);
-    Ok(Config { store, public_url, program, standby, warm: None })
+    let password_file =
+        request.password_file.clone().or(kept.and_then(|kept| kept.password_file.clone()));
+    if password_file.is_some() && !store.starts_with("postgres") {
+        return Err(Unusable::PasswordFile.into());
+    }
+    let config = Config { store, password_file, public_url, program, standby, warm: None };
+    config.store_and_password()?;
+    Ok(config)
 }
 
 fn listen_url(listen: SocketAddr) -> Result<String, Unusable> {
@@ -256,14 +246,15 @@ fn old_slot(
         return Err(Refused::Strange { slot: slot.clone() });
     };
     let ran = Process::new(&folder, Role::Server).runs()?;
-    Ok(Some(Old { slot: slot.clone(), program: kept.program.clone(), ran }))
+    let program =
+        if ran { kept.program.clone() } else { program::last_rolled(layout, &kept.program) };
+    Ok(Some(Old { slot: slot.clone(), program, ran }))
 }
 
 /// A slot that nothing runs in. A process that still ends keeps its own.
-fn free_slot(layout: &Layout, taken: &[SlotName]) -> Result<SlotName, Refused> {
+pub(crate) fn free_slot(layout: &Layout, taken: &[SlotName]) -> Result<SlotName, Refused> {
     let mut held = BTreeSet::new();
-    for name in limits::SLOT_NAMES {
-        let Ok(slot) = name.parse::<SlotName>() else { continue };
+    for slot in layout::slot_names() {
         if taken.contains(&slot) {
             continue;
         }
@@ -273,7 +264,7 @@ fn free_slot(layout: &Layout, taken: &[SlotName]) -> Result<SlotName, Refused> {
         if !server? && !store? {
             return Ok(slot);
         }
-        held.insert(name.to_owned());
+        held.insert(slot.to_string());
     }
     Err(Refused::NoSlot { names: held.into_iter().collect() })
 }

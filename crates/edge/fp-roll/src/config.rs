@@ -19,6 +19,9 @@ const VERSION: u64 = 1;
 pub struct Config {
     /// The store of all slots, as `--etcd-servers` says it; outside every slot's root.
     pub store: String,
+    /// A file with the password of a PostgreSQL store. It is read whenever a process starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub password_file: Option<PathBuf>,
     /// What clients and stored objects call the front, without a slash at its end.
     pub public_url: String,
     /// What runs in the slots from the last roll on.
@@ -54,6 +57,8 @@ pub enum Unusable {
         "--store={store}: is not a store outside the slot directories; use sqlite://<file>, postgres://... or https://<etcd>"
     )]
     StoreKind { store: String },
+    #[error("--store-password-file only applies to a postgres:// store")]
+    PasswordFile,
     #[error("--public-url={url}: is not of the form https://<host>[:<port>]")]
     Url { url: String },
     #[error("the front listens on {listen}: say with --public-url what clients call it")]
@@ -67,6 +72,15 @@ pub enum Unusable {
 }
 
 impl Config {
+    /// The store as a command line may show it, and its password.
+    pub fn store_and_password(&self) -> Result<(String, Option<String>), Error> {
+        let (store, password) = split_password(&self.store);
+        let Some(path) = &self.password_file else { return Ok((store, password)) };
+        let text = std::fs::read_to_string(path);
+        let text = text.map_err(|source| Error::Read { path: path.clone(), source })?;
+        Ok((store, Some(text.trim_end_matches(['\r', '\n']).to_owned())))
+    }
+
     pub fn read(path: &Path) -> Result<Option<Self>, Error> {
         files::read_document(path, FORMAT, VERSION)
     }

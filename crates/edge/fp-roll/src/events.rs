@@ -41,6 +41,10 @@ impl Events {
 
     /// How the roll has ended.
     pub fn end(&self, outcome: &str, code: u8, text: &str) {
+        // People read a failure on standard error.
+        if !self.json && code != 0 {
+            return;
+        }
         let fields = json!({"outcome": outcome, "code": code});
         let fields = if let Value::Object(fields) = fields { fields } else { Map::new() };
         self.say("end", "", text, fields);

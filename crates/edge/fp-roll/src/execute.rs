@@ -8,36 +8,14 @@ mod returning;
 mod standby;
 mod steps;
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::PathBuf;
-use std::time::Duration;
-
 use fp_front::SlotName;
-use fp_front::control::{Client as Front, SlotFacts, Status};
-use tokio::runtime::Runtime;
 
-use crate::config::Program;
-use crate::events::Events;
-use crate::files;
-use crate::journal::Journal;
-use crate::layout::Layout;
+use crate::context::Context;
+use crate::error::{Error, told};
+use crate::journal::{End, Journal};
 use crate::plan::{State, Step, plan};
-use crate::probe::Prober;
-use crate::process::{self, Process, Role};
-use crate::{config, material, probe};
-
-/// What the caller decides of a roll besides where it leads.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// This program, which becomes a slot's and makes backups.
-    pub exec: PathBuf,
-    /// How long a new slot may take to be ready.
-    pub ready_timeout: Duration,
-    /// How long a probe may take to be Ready; `None` for what the program that leads needs.
-    pub probe_timeout: Option<Duration>,
-    /// The end of the old process is waited for.
-    pub wait: bool,
-}
+use crate::process::Role;
+use crate::slots::Slots;
 
 /// How a roll has ended.
 #[derive(Debug)]
@@ -55,55 +33,32 @@ pub enum Outcome {
     },
 }
 
-/// Why a step is not done.
-#[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error(transparent)]
-    File(#[from] files::Error),
-    #[error(transparent)]
-    Process(#[from] process::Error),
-    #[error(transparent)]
-    Material(#[from] material::Error),
-    #[error(transparent)]
-    Probe(#[from] probe::Error),
-    #[error(transparent)]
-    Front(#[from] fp_front::control::ClientError),
-    #[error(transparent)]
-    Unusable(#[from] config::Unusable),
-    #[error("{0}")]
-    Failed(String),
-}
-
 /// A roll that runs.
 pub struct Execution<'a> {
-    layout: &'a Layout,
-    front: Front,
-    runtime: &'a Runtime,
-    events: &'a Events,
-    settings: Settings,
+    cx: &'a Context,
+    slots: Slots<'a>,
     journal: Journal,
 }
 
 impl<'a> Execution<'a> {
-    pub fn new(
-        layout: &'a Layout,
-        journal: Journal,
-        (front, runtime): (Front, &'a Runtime),
-        events: &'a Events,
-        settings: Settings,
-    ) -> Self {
-        Self { layout, front, runtime, events, settings, journal }
+    pub fn new(cx: &'a Context, journal: Journal) -> Self {
+        Self { cx, slots: Slots { cx, config: journal.config.clone() }, journal }
     }
 
     /// Until the roll is finished, one way or the other.
     pub fn run(mut self) -> Outcome {
+        let mut has_started_old = false;
         loop {
             let step = match self.note().and_then(|()| self.state()) {
                 Ok(state) => plan(&state),
                 Err(error) => return Outcome::Hand { reason: told(&error) },
             };
             let name = step.name();
-            self.events.step(name, &self.describe(&step));
+            if step == Step::StartOld && std::mem::replace(&mut has_started_old, true) {
+                let reason = format!("{name}: the old slot keeps ending; see its server.log");
+                return Outcome::Hand { reason };
+            }
+            self.cx.events.step(name, &self.describe(&step));
             let backward = self.journal.failure.clone();
             match (self.act(&step), backward) {
                 (Ok(()), _) => {}
@@ -138,13 +93,13 @@ impl<'a> Execution<'a> {
 
     /// Writes down what has been done.
     fn note(&self) -> Result<(), Error> {
-        Ok(self.journal.write(&self.layout.journal())?)
+        Ok(self.journal.write(&self.cx.layout.journal())?)
     }
 
     fn state(&mut self) -> Result<State, Error> {
-        let old = self.journal.old.as_ref().map(|old| self.process(&old.slot, Role::Server));
+        let old = self.journal.old.as_ref().map(|old| self.slots.process(&old.slot, Role::Server));
         let old_runs = old.map_or(Ok(false), |old| old.runs())?;
-        let live = self.status()?.live;
+        let live = self.cx.status()?.live;
         let journal = &self.journal;
         let is_needed = !journal.outage
             && journal.failure.is_none()
@@ -152,15 +107,29 @@ impl<'a> Execution<'a> {
             && live.as_ref() != Some(&journal.new.slot);
         let died = self.journal.old.as_mut().filter(|old| is_needed && old.ran && !old_runs);
         if let Some(old) = died {
-            self.events.warning(&format!("slot {} has died: clients do not wait for it", old.slot));
+            self.cx
+                .events
+                .warning(&format!("slot {} has died: clients do not wait for it", old.slot));
             old.ran = false;
         }
-        Ok(State {
-            journal: self.journal.clone(),
-            live,
-            old_runs,
-            new_runs: self.process(&self.journal.new.slot, Role::Server).runs()?,
-        })
+        if !old_runs && self.journal.failure.is_some() {
+            self.plan_restart_of_old();
+        }
+        if self.journal.is_committed(live.as_ref())
+            && let Some(failure) = self.journal.failure.take()
+        {
+            self.cx.events.warning(&format!(
+                "cannot go back ({failure}): restoring the backup would lose what clients have written"
+            ));
+        }
+        let new_runs = self.slots.process(&self.journal.new.slot, Role::Server).runs()?;
+        Ok(State { journal: self.journal.clone(), live, old_runs, new_runs })
+    }
+
+    /// The roll goes back to a slot that has died, for example in a reboot.
+    fn plan_restart_of_old(&mut self) {
+        let done = &mut self.journal.done;
+        (done.end, done.again, done.returned) = (Some(End::Told), None, false);
     }
 
     fn act(&mut self, step: &Step) -> Result<(), Error> {
@@ -176,10 +145,11 @@ impl<'a> Execution<'a> {
             Step::Lease => self.lease(),
             Step::Confirm => self.confirm(),
             Step::Warm => self.warm(),
+            Step::Restart => self.restart_new(),
             Step::Retire => self.retire(),
             Step::Finish => self.finish(),
             Step::Abandon(reason) => {
-                let words = self.process(&self.journal.new.slot, Role::Server).last_words();
+                let words = self.slots.process(&self.journal.new.slot, Role::Server).last_words();
                 Err(Error::Failed(format!("{reason}{words}")))
             }
             Step::EndOld => self.end_old(),
@@ -205,18 +175,19 @@ impl<'a> Execution<'a> {
             Step::Ready => format!("wait until slot {slot} is ready"),
             Step::Probe => format!("make and delete a workspace in slot {slot}"),
             Step::Flip => format!("new connections go to slot {slot}"),
-            Step::Drain => format!("slot {old} is told to end"),
+            Step::Drain => format!("shut down slot {old}"),
             Step::Cool => {
                 let cool = self.journal.cool.as_ref().unwrap_or(slot);
-                format!("end slot {cool}, which was kept ready")
+                format!("stop the old standby, slot {cool}")
             }
-            Step::Lease => format!("wait until another than slot {old} leads"),
+            Step::Lease => format!("wait until slot {old} has handed over the controllers"),
             Step::Confirm => "make and delete a workspace through the front".into(),
             Step::Warm => {
                 let warm = self.journal.warm.as_ref().unwrap_or(slot);
-                format!("keep slot {warm} ready")
+                format!("start slot {warm} as the standby")
             }
             Step::Retire => format!("wait until slot {old} has ended"),
+            Step::Restart => format!("start slot {slot} again"),
             Step::Finish => "finish".into(),
             Step::Abandon(reason) => reason.clone(),
             Step::EndOld => format!("end what is left of slot {old}"),
@@ -229,72 +200,4 @@ impl<'a> Execution<'a> {
             Step::FinishBack => "the roll has gone back".into(),
         }
     }
-
-    fn process(&self, slot: &SlotName, role: Role) -> Process {
-        Process::new(&self.layout.slot(slot), role)
-    }
-
-    fn status(&self) -> Result<Status, Error> {
-        Ok(self.runtime.block_on(self.front.status())?)
-    }
-
-    /// Tells the front of a slot and makes it the live one.
-    fn make_live(
-        &self,
-        slot: &SlotName,
-        address: SocketAddr,
-        program: &Program,
-    ) -> Result<(), Error> {
-        self.tell_front(slot, address, program)?;
-        self.runtime.block_on(self.front.flip(slot))?;
-        Ok(())
-    }
-
-    fn tell_front(
-        &self,
-        slot: &SlotName,
-        address: SocketAddr,
-        program: &Program,
-    ) -> Result<(), Error> {
-        let facts = SlotFacts {
-            slot: slot.clone(),
-            address,
-            kind: program.kind,
-            binary: program.binary.display().to_string(),
-            store: config::shown_store(&self.journal.config.store),
-            invocation_id: None,
-        };
-        self.runtime.block_on(self.front.set(facts))?;
-        Ok(())
-    }
-
-    /// Asks a slot at an address.
-    fn prober(&self, slot: &SlotName, address: SocketAddr) -> Result<Prober, Error> {
-        Ok(Prober::new(&self.layout.slot(slot), address, &self.journal.config.public_url)?)
-    }
-
-    /// Asks through the front, with a slot's tokens.
-    fn prober_through_front(&self, slot: &SlotName) -> Result<Prober, Error> {
-        let mut address = self.status()?.listen;
-        match address.ip() {
-            IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
-            IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
-            _ => {}
-        }
-        self.prober(slot, address)
-    }
-}
-
-/// An error with all that led to it, in one line.
-pub(crate) fn told(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        let said = error.to_string();
-        if !text.contains(&said) {
-            text.push_str(&format!(": {said}"));
-        }
-        source = error.source();
-    }
-    text.lines().collect::<Vec<_>>().join(" ")
 }

@@ -116,6 +116,11 @@ impl Journal {
         self.old.as_ref().is_some_and(|old| !old.ran)
     }
 
+    /// Whether clients may have written after an outage, so that the backup must not be restored.
+    pub fn is_committed(&self, live: Option<&SlotName>) -> bool {
+        self.outage && self.done.probed && live != self.old.as_ref().map(|old| &old.slot)
+    }
+
     pub fn read(path: &Path) -> Result<Option<Self>, Error> {
         files::read_document(path, FORMAT, VERSION)
     }

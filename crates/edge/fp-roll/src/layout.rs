@@ -4,6 +4,13 @@ use std::path::{Path, PathBuf};
 
 use fp_front::SlotName;
 
+use crate::limits;
+
+/// The slots that rolls use.
+pub fn slot_names() -> impl Iterator<Item = SlotName> {
+    limits::SLOT_NAMES.iter().filter_map(|name| name.parse().ok())
+}
+
 /// The state folder.
 #[derive(Clone, Debug)]
 pub struct Layout {
@@ -32,6 +39,26 @@ impl Layout {
     /// Held by the roll that runs.
     pub fn lock(&self) -> PathBuf {
         self.folder.join("roll.lock")
+    }
+
+    /// Held by the supervisor during a repair. A roll waits for it.
+    pub fn repair_lock(&self) -> PathBuf {
+        self.folder.join("repair.lock")
+    }
+
+    /// Held by the supervisor while it runs.
+    pub fn supervisor_lock(&self) -> PathBuf {
+        self.folder.join("supervisor.lock")
+    }
+
+    /// Where rolls ask the supervisor to start processes.
+    pub fn supervisor_socket(&self) -> PathBuf {
+        self.folder.join("supervisor.sock")
+    }
+
+    /// The kubeconfig of the live slot, with the public URL.
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.folder.join("admin.kubeconfig")
     }
 
     /// Key material that all slots share.
@@ -66,6 +93,16 @@ impl SlotFolder {
     /// The server's root directory.
     pub fn root(&self) -> PathBuf {
         self.folder.join("root")
+    }
+
+    /// Where the server writes its name in the leader election.
+    pub fn identity(&self) -> PathBuf {
+        self.root().join("identity")
+    }
+
+    /// The same for the server that ran in this slot before.
+    pub fn previous_identity(&self) -> PathBuf {
+        self.folder.join("identity.previous")
     }
 
     /// Where the store's endpoint of a Go kcp listens.

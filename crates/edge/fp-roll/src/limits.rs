@@ -65,3 +65,15 @@ pub const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 pub const FRONT_TIMEOUT: Duration = Duration::from_secs(5);
 /// What open connections of the old slot get before the front resets them.
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(110);
+/// How long the front looks for a pause in the connections of a Go kcp before it resets them.
+pub const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a roll waits for a front that is still starting.
+pub const FRONT_START_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How often the supervisor checks the slots. It learns of the end of its own children at once.
+pub const SUPERVISE_EVERY: Duration = Duration::from_millis(250);
+/// The supervisor's pause after a repair that failed or did not last. It doubles up to the maximum.
+pub const BACKOFF_FIRST: Duration = Duration::from_millis(250);
+pub const BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// How long slots may take to end when the supervisor stops.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);

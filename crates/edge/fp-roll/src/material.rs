@@ -96,6 +96,18 @@ pub fn authorities(slot: &SlotFolder) -> Result<Vec<u8>, files::Error> {
     Ok(files::read(&slot.root().join(CERTIFICATE))?.unwrap_or_default())
 }
 
+/// Points every cluster of a kubeconfig at `url`. A Go kcp writes its own port there.
+pub fn with_server(kubeconfig: &str, url: &str) -> String {
+    let line = |line: &str| match line.split_once("server: https://") {
+        Some((indent, rest)) => {
+            let path = rest.find('/').map_or("", |at| &rest[at..]);
+            format!("{indent}server: {url}{path}\n")
+        }
+        None => format!("{line}\n"),
+    };
+    kubeconfig.lines().map(line).collect()
+}
+
 fn read(folder: &Path) -> Result<Files, files::Error> {
     let mut found = Files::new();
     for file in SHARED.into_iter().chain(HANDED_ON) {

@@ -15,7 +15,8 @@
 //! 4. Wait for the old process. Nothing depends on it any more.
 //!
 //! With an outage the old slot ends first and the backup is made of what it left. Nobody but the
-//! probe has written by the time the new slot is let in, so the way back is the backup.
+//! probe has written by the time the new slot is let in, so until then the way back is the backup.
+//! After that there is none.
 
 use std::net::SocketAddr;
 
@@ -51,6 +52,8 @@ pub enum Step {
     Confirm,
     /// A second slot is brought up.
     Warm,
+    /// The new slot has died, and there is no way back.
+    Restart,
     /// The old process is waited for.
     Retire,
     Finish,
@@ -69,6 +72,9 @@ pub enum Step {
 }
 
 pub fn plan(state: &State) -> Step {
+    if state.journal.is_committed(state.live.as_ref()) {
+        return if state.new_runs { warm(state).unwrap_or(Step::Finish) } else { Step::Restart };
+    }
     if state.journal.failure.is_some() {
         return back(state);
     }
@@ -151,13 +157,7 @@ fn with_outage(state: &State) -> Step {
     if old && !done.lease {
         return Step::Lease;
     }
-    if !done.probed {
-        return Step::Probe;
-    }
-    match state.live.as_ref() == Some(&state.journal.new.slot) {
-        false => Step::Flip,
-        true => warm(state).unwrap_or(Step::Finish),
-    }
+    if done.probed { Step::Flip } else { Step::Probe }
 }
 
 fn back(state: &State) -> Step {
@@ -235,6 +235,7 @@ fn succeed(state: &mut State, step: &Step) {
         Step::Lease => done.lease = true,
         Step::Confirm => done.confirmed = true,
         Step::Warm => done.warmed = Some(true),
+        Step::Restart => state.new_runs = true,
         Step::Retire => state.old_runs = false,
         Step::EndOld => (done.ended, state.old_runs) = (true, false),
         Step::Restore => (done.restored, done.probe) = (true, None),
@@ -254,7 +255,7 @@ impl Step {
     /// Whether the roll has succeeded before it: a failure is then no reason to go back.
     pub fn is_afterwards(&self, journal: &Journal) -> bool {
         match self {
-            Self::Finish | Self::Warm => true,
+            Self::Finish | Self::Warm | Self::Restart => true,
             Self::Retire => !journal.outage,
             // There is nothing to go back to, and it serves.
             Self::Probe => journal.replaces_dead(),
@@ -276,6 +277,7 @@ impl Step {
             Self::Lease => "lease",
             Self::Confirm => "confirm",
             Self::Warm => "warm",
+            Self::Restart => "restart",
             Self::Retire => "retire",
             Self::Finish => "finish",
             Self::Abandon(_) => "abandon",

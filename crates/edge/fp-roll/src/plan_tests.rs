@@ -19,6 +19,7 @@ fn roll(old: Option<bool>, outage: bool) -> State {
         store: "sqlite:///s.db".into(),
         public_url: "https://h".into(),
         program: program(),
+        password_file: None,
         standby: false,
         warm: None,
     };
@@ -227,6 +228,7 @@ fn failed_at_every_step() {
             lease: stop-new end-old restore start-old ready-old flip-back finish-back
             probe: stop-new end-old restore start-old ready-old flip-back finish-back
             flip: stop-new end-old restore start-old ready-old flip-back finish-back
+            flip: finish
         "#]],
     );
 }

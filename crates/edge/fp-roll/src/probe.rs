@@ -70,7 +70,8 @@ impl Prober {
     pub fn is_leaving(&self) -> Result<bool, Error> {
         let token = self.token(SHARD_ADMIN)?;
         let answer = self.quick.get("/readyz/shutdown", Some(&token));
-        Ok(answer.is_err_and(|error| error.code() == Some(500)))
+        // Soon after the signal it accepts no more connections.
+        Ok(answer.is_err_and(|error| matches!(error.code(), None | Some(500))))
     }
 
     fn token(&self, user: &'static str) -> Result<String, Error> {
@@ -133,7 +134,11 @@ impl Prober {
         loop {
             // Time that the host lost during a look is not the slot's: there is one look more.
             let is_last = began.elapsed() > patience;
-            let found = retry(goes_on, || self.client.get(&path, Some(&token)))??;
+            let found = match retry(goes_on, || self.client.get(&path, Some(&token)))? {
+                // An earlier attempt saw it become Ready, and deleted it.
+                Err(e) if e.code() == Some(404) => return Ok(()),
+                found => found?,
+            };
             let phase = found["status"]["phase"].as_str().unwrap_or_default();
             if phase == "Ready" {
                 break;
@@ -144,21 +149,26 @@ impl Prober {
             }
             std::thread::sleep(limits::POLL);
         }
-        self.remove(name, patience)
+        self.remove(name, patience, goes_on)
     }
 
     /// Deletes a probe's workspace, if it is there, and waits until it is gone.
-    pub fn remove(&self, name: &str, patience: Duration) -> Result<(), Error> {
+    pub fn remove(
+        &self,
+        name: &str,
+        patience: Duration,
+        goes_on: &dyn Fn() -> bool,
+    ) -> Result<(), Error> {
         let (token, path) = (self.token(KCP_ADMIN)?, format!("{WORKSPACES}/{name}"));
         let gone = |e: &http::Error| e.code() == Some(404);
-        match retry(&|| true, || self.client.delete(&path, &token, &json!({})))? {
+        match retry(goes_on, || self.client.delete(&path, &token, &json!({})))? {
             Err(e) if gone(&e) => return Ok(()),
             asked => drop(asked?),
         }
         let began = Instant::now();
         loop {
             let is_last = began.elapsed() > patience;
-            match retry(&|| true, || self.client.get(&path, Some(&token)))? {
+            match retry(goes_on, || self.client.get(&path, Some(&token)))? {
                 Err(e) if gone(&e) => return Ok(()),
                 found => drop(found?),
             }

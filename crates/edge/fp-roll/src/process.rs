@@ -48,7 +48,7 @@ pub enum Error {
 }
 
 /// What a slot can run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     Server,
     /// The endpoint of the store that a Go kcp uses.
@@ -110,7 +110,8 @@ impl Process {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(false),
             Err(e) => return Err(failed(e)),
         };
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        // Shared, so that two who check at once do not take each other for the server.
+        match flock(&file, FlockOperation::NonBlockingLockShared) {
             Ok(()) => Ok(false),
             Err(Errno::WOULDBLOCK) => Ok(true),
             Err(e) => Err(failed(e.into())),
@@ -172,6 +173,12 @@ impl Process {
         Ok(self.record()?.map(|record| record.pid))
     }
 
+    /// Identifies this run of the process, if it runs.
+    pub fn invocation_id(&self) -> Result<Option<String>, Error> {
+        let record = if self.runs()? { self.record()? } else { None };
+        Ok(record.map(|record| format!("{}-{}", record.pid, record.start_ticks)))
+    }
+
     /// Where the program is that the process runs, which was started from `path`.
     pub fn program(&self, path: &Path) -> Result<PathBuf, Error> {
         let record = if self.runs()? { self.record()? } else { None };
@@ -200,17 +207,12 @@ impl Process {
         }
     }
 
-    /// Waits until nothing holds the slot; whether that came to be. `tell` hears of the wait.
-    pub fn wait(&self, at_most: Duration, tell: &mut dyn FnMut(Duration)) -> Result<bool, Error> {
+    /// Waits until the process has ended. Returns false if the time runs out first.
+    pub fn wait(&self, at_most: Duration) -> Result<bool, Error> {
         let began = Instant::now();
-        let mut told = began;
         while self.runs()? {
             if began.elapsed() > at_most {
                 return Ok(false);
-            }
-            if told.elapsed() > limits::TELL_EVERY {
-                told = Instant::now();
-                tell(began.elapsed());
             }
             std::thread::sleep(limits::POLL);
         }
@@ -225,11 +227,11 @@ impl Process {
 
     /// SIGKILL, unless it ends within `patience`.
     pub fn kill_after(&self, patience: Duration) -> Result<(), Error> {
-        if self.wait(patience, &mut |_| {})? {
+        if self.wait(patience)? {
             return Ok(());
         }
         self.signal(Signal::KILL)?;
-        match self.wait(limits::KILL_TIMEOUT, &mut |_| {})? {
+        match self.wait(limits::KILL_TIMEOUT)? {
             true => Ok(()),
             false => {
                 let pid = self.pid()?.unwrap_or_default();

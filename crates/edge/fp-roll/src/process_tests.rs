@@ -16,12 +16,12 @@ fn a_slot_runs_while_its_lock_is_held() {
     assert!(!process.runs().expect("nobody holds it"));
     flock(&lock, FlockOperation::NonBlockingLockExclusive).expect("hold it");
     assert!(process.runs().expect("it is held"));
-    assert!(!process.wait(Duration::ZERO, &mut |_| {}).expect("it is held"));
+    assert!(!process.wait(Duration::ZERO).expect("it is held"));
     // What it holds is not known before it has said so, and it is not signalled.
     assert_eq!(process.pid().expect("no record"), None);
     process.signal(Signal::KILL).expect("nothing to signal");
     drop(lock);
-    assert!(process.wait(Duration::ZERO, &mut |_| {}).expect("it is free"));
+    assert!(process.wait(Duration::ZERO).expect("it is free"));
 }
 
 #[test]

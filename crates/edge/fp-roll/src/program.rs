@@ -9,8 +9,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Program;
 use crate::files;
-use crate::layout::SlotFolder;
+use crate::layout::Layout;
+
+const KEPT: &str = "program";
 
 /// A file as it was: another content has another of these.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,14 +48,27 @@ pub fn of_process(pid: u32, started: &FileId, path: &Path) -> PathBuf {
     }
 }
 
-/// Copies the program of a process into its slot, where it outlives the process.
-pub fn keep(program: &Path, slot: &SlotFolder) -> Result<PathBuf, files::Error> {
-    let (new, kept) = (slot.path().join("program.new"), slot.path().join("program"));
+/// Links or copies a program into a folder, so that it survives an upgrade of its package.
+pub fn keep(program: &Path, folder: &Path) -> Result<PathBuf, files::Error> {
+    let (new, kept) = (folder.join("program.new"), folder.join(KEPT));
     let failed = |source| files::Error::Write { path: new.clone(), source };
-    std::fs::copy(program, &new).map_err(failed)?;
-    std::fs::set_permissions(&new, PermissionsExt::from_mode(0o700)).map_err(failed)?;
+    files::remove(&new)?;
+    if std::fs::hard_link(program, &new).is_err() {
+        std::fs::copy(program, &new).map_err(failed)?;
+        std::fs::set_permissions(&new, PermissionsExt::from_mode(0o700)).map_err(failed)?;
+        std::fs::File::open(&new).and_then(|copy| copy.sync_all()).map_err(failed)?;
+    }
     std::fs::rename(&new, &kept).map_err(failed)?;
+    // A rename between two links to one file leaves both.
+    files::remove(&new)?;
     Ok(kept)
+}
+
+/// The program that the last roll ran. The file at its own path may be a newer one by now, which
+/// no roll has checked.
+pub fn last_rolled(layout: &Layout, configured: &Program) -> Program {
+    let kept = Some(layout.folder().join(KEPT)).filter(|kept| kept.is_file());
+    Program { binary: kept.unwrap_or_else(|| configured.binary.clone()), ..configured.clone() }
 }
 
 #[cfg(test)]

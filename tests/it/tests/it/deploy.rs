@@ -4,7 +4,7 @@
 //! run.
 
 mod caddy;
-mod systemd;
+pub mod systemd;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};

@@ -7,6 +7,8 @@ mod kcp;
 mod outage;
 mod refusals;
 mod rig;
+mod store;
+mod supervised;
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;

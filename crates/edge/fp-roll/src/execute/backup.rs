@@ -2,9 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
 
-use super::{Error, Execution};
+use super::Execution;
 use crate::config;
+use crate::error::Error;
 use crate::process::STORE_PASSWORD;
 use crate::{child, files, limits};
 
@@ -13,7 +15,7 @@ const SUFFIX: &str = "backup";
 impl Execution<'_> {
     /// Backs up the store. Before the first slot there may be nothing to back up.
     pub(super) fn backup(&mut self) -> Result<(), Error> {
-        let folder = self.layout.backups();
+        let folder = self.cx.layout.backups();
         files::make_folder(&folder)?;
         let nothing =
             config::sqlite_file(&self.journal.config.store).is_some_and(|file| !file.exists());
@@ -24,15 +26,15 @@ impl Execution<'_> {
         // A roll that was cut off may have left a child that still writes the one of its name.
         let name = format!("{}.{}.{SUFFIX}", self.journal.id, std::process::id());
         let file = folder.join(name);
-        match self.store_command("backup", &file) {
+        match self.back_up_to(&file) {
             Ok(()) => {
                 let shown = file.display().to_string();
                 let text = format!("the backup is {shown}");
-                self.events.found("backup", &text, serde_json::json!({"file": shown}));
+                self.cx.events.found("backup", &text, serde_json::json!({"file": shown}));
                 self.journal.done.backup = Some(file);
             }
             Err(error) if self.journal.old.is_none() => {
-                self.events.warning(&format!("there is no backup: {error}"));
+                self.cx.events.warning(&format!("there is no backup: {error}"));
             }
             Err(error) => return Err(error),
         }
@@ -40,9 +42,23 @@ impl Execution<'_> {
         Ok(())
     }
 
+    /// Retries for a while if the store is a server, which may be restarting.
+    fn back_up_to(&self, file: &Path) -> Result<(), Error> {
+        let is_remote = config::sqlite_file(&self.journal.config.store).is_none();
+        let (retries, began) = (is_remote && self.journal.old.is_some(), Instant::now());
+        loop {
+            match self.store_command("backup", file) {
+                Err(_) if retries && began.elapsed() < limits::TROUBLE_MAX => {
+                    std::thread::sleep(limits::PAUSE);
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
     fn store_command(&self, name: &str, file: &Path) -> Result<(), Error> {
-        let mut command = Command::new(&self.settings.exec);
-        let (store, password) = config::split_password(&self.journal.config.store);
+        let mut command = Command::new(&self.cx.settings.exec);
+        let (store, password) = self.journal.config.store_and_password()?;
         command.args(["store", name, &format!("--endpoint={store}")]).arg(file);
         command.envs(password.map(|password| (STORE_PASSWORD, password)));
         let failed = |reason: &str| Error::Failed(format!("store {name}: {reason}"));
@@ -85,7 +101,7 @@ impl Execution<'_> {
 
     /// Removes the oldest backups.
     pub(super) fn prune_backups(&self) -> Result<(), Error> {
-        let folder = self.layout.backups();
+        let folder = self.cx.layout.backups();
         let Ok(entries) = std::fs::read_dir(&folder) else { return Ok(()) };
         let mut found: Vec<_> = entries
             .filter_map(|entry| {

@@ -2,7 +2,8 @@
 
 use fp_front::{Kind, SlotName};
 
-use super::{Error, Execution};
+use super::Execution;
+use crate::error::Error;
 use crate::journal::End;
 use crate::process::Role;
 use crate::{files, limits, material};
@@ -21,46 +22,55 @@ impl Execution<'_> {
             self.journal.done.end = None;
             return Ok(());
         }
-        self.process(&old.slot, Role::Server).kill_after(limits::READYZ_TIMEOUT)?;
-        self.process(&old.slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
+        // If the new slot has died, clients are waiting.
+        let is_urgent = !self.slots.process(&self.journal.new.slot, Role::Server).runs()?;
+        let patience = if is_urgent { limits::PAUSE } else { limits::READYZ_TIMEOUT };
+        self.slots.process(&old.slot, Role::Server).kill_after(patience)?;
+        self.slots.process(&old.slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
         self.journal.done.ended = true;
         Ok(())
     }
 
     /// Whether a slot runs and has not been told to end.
     fn serves_on(&self, slot: &SlotName) -> Result<bool, Error> {
-        Ok(self.process(slot, Role::Server).runs()? && !self.has_been_told(slot)?)
+        Ok(self.slots.process(slot, Role::Server).runs()? && !self.has_been_told(slot)?)
     }
 
     pub(super) fn start_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        self.start(&old.slot, &old.program)?;
+        self.slots.start(&old.slot, &old.program)?;
         self.journal.done.restarted = true;
         Ok(())
     }
 
     pub(super) fn ready_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        self.journal.done.again = Some(self.ready(&old.slot, &old.program, "ready-old")?);
+        self.journal.done.again = Some(self.slots.ready(&old.slot, &old.program, "ready-old")?);
         Ok(())
     }
 
     pub(super) fn flip_back(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        let known = self.status()?.slots.get(&old.slot).map(|slot| slot.address);
+        let known = self.cx.status()?.slots.get(&old.slot).map(|slot| slot.address);
         let address = self.journal.done.again.or(known);
         let address =
             address.ok_or_else(|| Error::Failed(format!("slot {} has no address", old.slot)))?;
-        self.make_live(&old.slot, address, &old.program)?;
-        self.front_answers(&old.slot)?;
+        self.slots.make_live(&old.slot, address, &old.program)?;
+        self.slots.front_answers(&old.slot)?;
+        if let Some(standby) = &self.journal.warm {
+            self.slots.stop(standby)?;
+        }
+        self.slots.release_dead_lease(&self.slots.prober(&old.slot, address)?);
         self.journal.done.returned = true;
         Ok(())
     }
 
     pub(super) fn stop_new(&mut self) -> Result<(), Error> {
         let slot = self.journal.new.slot.clone();
-        self.process(&slot, Role::Server).end(limits::ABANDON_TIMEOUT)?;
-        self.process(&slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
+        if self.journal.new.program.kind == Kind::Kcp && self.journal.done.returned {
+            self.disconnect(&slot)?;
+        }
+        self.slots.stop(&slot)?;
         match self.journal.new.program.kind {
             Kind::Ferroplane => Ok(()),
             Kind::Kcp => self.take_lease_back(),
@@ -70,7 +80,7 @@ impl Execution<'_> {
     /// A Go kcp that led keeps its Lease when it ends, and the old slot would wait for it.
     fn take_lease_back(&self) -> Result<(), Error> {
         let Some(successor) = &self.journal.done.successor else { return Ok(()) };
-        let prober = self.prober_through_front(&self.old()?.slot)?;
+        let prober = self.slots.prober_through_front(&self.old()?.slot)?;
         match prober.lease()? {
             Some(lease) if lease.holder == *successor => Ok(prober.delete_lease(&lease)?),
             _ => Ok(()),
@@ -81,8 +91,8 @@ impl Execution<'_> {
     pub(super) fn sweep(&mut self) -> Result<(), Error> {
         let old = self.old()?;
         if let Some(name) = &self.journal.done.probe {
-            let prober = self.prober_through_front(&old.slot)?;
-            prober.remove(name, limits::PROBE_UNLED_TIMEOUT)?;
+            let prober = self.slots.prober_through_front(&old.slot)?;
+            prober.remove(name, limits::PROBE_UNLED_TIMEOUT, &|| true)?;
         }
         self.journal.done.probe = None;
         Ok(())
@@ -91,12 +101,19 @@ impl Execution<'_> {
     pub(super) fn finish_back(&mut self) -> Result<(), Error> {
         // An endpoint whose Go kcp has ended by itself.
         let slot = self.journal.new.slot.clone();
-        self.process(&slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
+        self.slots.process(&slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
         if let Some(old) = &self.journal.old {
-            material::keep(self.layout, &self.layout.slot(&old.slot))?;
+            material::keep(&self.cx.layout, &self.cx.layout.slot(&old.slot))?;
+        }
+        // The flips have made the front forget the standby.
+        if let Some(standby) = &self.journal.cool
+            && self.slots.process(standby, Role::Server).runs()?
+            && self.cx.status()?.live.as_ref() != Some(standby)
+        {
+            self.cx.runtime.block_on(self.cx.front.standby(standby))?;
         }
         self.prune_backups()?;
-        files::remove(&self.layout.journal())?;
+        files::remove(&self.cx.layout.journal())?;
         Ok(())
     }
 }

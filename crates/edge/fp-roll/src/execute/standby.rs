@@ -1,23 +1,21 @@
-//! The second slot that is kept ready.
+//! The standby: a second slot that is kept ready.
 
-use super::{Error, Execution, told};
+use super::Execution;
 use crate::config::Config;
-use crate::process::Role;
-use crate::{limits, material};
+use crate::error::{Error, told};
 
 impl Execution<'_> {
     /// Ends the one of the rolls before. No client is connected to it.
     pub(super) fn cool(&mut self) -> Result<(), Error> {
         if let Some(slot) = &self.journal.cool {
             // The front must not fail over to a slot that ends.
-            if self.status()?.slots.contains_key(slot) {
-                self.runtime.block_on(self.front.drain(slot, None))?;
+            if self.cx.status()?.slots.contains_key(slot) {
+                self.cx.runtime.block_on(self.cx.front.drain(slot, None))?;
             }
-            self.process(slot, Role::Server).end(limits::ABANDON_TIMEOUT)?;
-            self.process(slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
+            self.slots.stop(slot)?;
         }
         // Also a roll that goes back has none from here on.
-        let path = self.layout.config();
+        let path = self.cx.layout.config();
         if let Some(kept) = Config::read(&path)? {
             Config { warm: None, ..kept }.write(&path)?;
         }
@@ -25,37 +23,16 @@ impl Execution<'_> {
         Ok(())
     }
 
-    /// Brings up the one of this roll. That it does not come up is told, and harms nobody.
+    /// Starts the standby of this roll. A failure is only a warning.
     pub(super) fn warm(&mut self) -> Result<(), Error> {
-        let ready = self.bring_up_warm();
-        if let Err(error) = &ready {
-            self.events.warning(&format!("no second slot is ready: {}", told(error)));
-            if let Some(slot) = &self.journal.warm {
-                self.process(slot, Role::Server).end(limits::ABANDON_TIMEOUT)?;
-                self.process(slot, Role::Store).end(limits::ABANDON_TIMEOUT)?;
-            }
-        }
-        self.journal.done.warmed = Some(ready.is_ok());
-        Ok(())
-    }
-
-    fn bring_up_warm(&self) -> Result<(), Error> {
         let Some(slot) = &self.journal.warm else { return Ok(()) };
-        let (new, program) = (&self.journal.new.slot, &self.journal.new.program);
-        let live = self.layout.slot(new);
-        // A roll that was cut off may have started it.
-        if !self.process(slot, Role::Server).runs()? {
-            material::copy_into(self.layout, Some(&live), &self.layout.slot(slot))?;
+        let new = &self.journal.new;
+        let started = self.slots.start_standby(slot, &new.slot, &new.program);
+        if let Err(error) = &started {
+            self.cx.events.warning(&format!("there is no standby: {}", told(error)));
+            self.slots.stop(slot)?;
         }
-        self.start(slot, program)?;
-        let address = self.ready(slot, program, "warm")?;
-        self.tell_front(slot, address, program)?;
-        let status = self.runtime.block_on(self.front.standby(slot))?;
-        if !status.fail_over {
-            self.events.warning(
-                "the front runs without --fail-over: it does not switch to the second slot by itself",
-            );
-        }
+        self.journal.done.warmed = Some(started.is_ok());
         Ok(())
     }
 }

@@ -21,7 +21,7 @@ use crate::postgres::tls::Connector;
 /// After a failed attempt the next one is so much later, twice as much each time ...
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// ... up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(2);
+const BACKOFF_MAX: Duration = Duration::from_millis(400);
 /// Connecting and checking together take no longer.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(15);
 

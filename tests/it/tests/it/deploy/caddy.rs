@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::super::front::Front;
 use super::{file, not_run};
 
-/// What both slots have; the delay is that of the slots' unit.
+/// What both slots have.
 const SLOT: [&str; 2] = ["--enable-leader-election", "--shutdown-delay-duration=3s"];
 /// What slots share beside the store (docs/guide/deploy.md).
 const MATERIAL: [&str; 6] = [

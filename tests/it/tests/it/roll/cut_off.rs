@@ -72,5 +72,5 @@ fn a_roll_that_was_cut_off_can_go_back() {
         rig.delete_workspace(&format!("after-{step}"));
     }
     let (told, code) = rig.refused(&["--back"]);
-    assert_eq!((&*told, code), ("error: there is no roll to go back from", 2));
+    assert!(code == 2 && told.contains("there is no unfinished roll"), "{told}");
 }

@@ -155,32 +155,35 @@ fn a_front_that_dies_in_the_midst_needs_a_hand() {
     rig.workspace("after");
 }
 
-/// The new slot dies when it leads already: the old program is started again, and what the probe
-/// has left is deleted.
-#[test]
-fn a_new_slot_that_dies_after_the_drain_is_taken_back() {
-    let rig = Rig::with_slot(&[]);
-    let mut child = rig.roll_until(&["--no-wait"], "lease").expect("the step comes");
-    rig.kill("b");
-    assert_eq!(child.wait().expect("it ends").code(), Some(1));
-    assert_eq!((&*rig.live(), rig.workspaces()), ("a", Vec::new()));
+/// Kills a slot at the beginning of each step in turn. No lease expires during the test, so the
+/// roll has to release that of a dead leader.
+fn kill_at_each_step(which: &str, steps: &[&str]) {
+    let rig = Rig::with_slot(&["--", "--leader-election-lease-duration=3600s"]);
+    for step in steps {
+        let old = rig.live();
+        let new = if old == "a" { "b" } else { "a" };
+        let (victim, survivor) = if which == "old" { (&*old, new) } else { (new, &*old) };
+        // An open connection keeps the old slot, and so the roll, from ending before the kill.
+        let kept = std::net::TcpStream::connect(rig.address()).expect("connect");
+        let mut child = rig.roll_until(&[], step).expect("the step comes");
+        rig.kill(victim);
+        rig.await_service(&format!("{which} slot killed in {step}"));
+        drop(kept);
+        let code = child.wait().expect("it ends").code();
+        assert_eq!(code, Some(i32::from(which == "new")), "{step}");
+        assert_eq!((&*rig.live(), rig.workspaces()), (survivor, Vec::new()), "{step}");
+    }
     rig.workspace("after");
 }
 
-/// The live slot dies while the new one is probed: clients do not wait until another leads.
 #[test]
-fn a_live_slot_that_dies_during_a_roll_is_replaced_at_once() {
-    let rig = Rig::with_slot(&[]);
-    rig.workspace("kept");
-    let mut child = rig.roll_until(&[], "probe").expect("the step comes");
-    rig.kill("a");
-    let began = Instant::now();
-    while rig.live() != "b" {
-        assert!(began.elapsed() < Duration::from_secs(5), "clients wait for the probe");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert_eq!(child.wait().expect("it ends").code(), Some(0));
-    assert_eq!((&*rig.live(), rig.workspaces()), ("b", vec!["kept".to_owned()]));
+fn a_new_slot_that_dies_is_taken_back() {
+    kill_at_each_step("new", &["probe", "drain", "lease", "confirm", "retire"]);
+}
+
+#[test]
+fn an_old_slot_that_dies_is_replaced_at_once() {
+    kill_at_each_step("old", &["backup", "ready", "probe", "drain"]);
 }
 
 /// An old slot that has not been told to end stays, with its connections and as the leader.
@@ -226,6 +229,5 @@ fn a_second_slot_is_kept_ready() {
     assert_eq!(rig.workspaces(), ["kept"]);
     let (events, code) = rig.roll(&["--standby=false"]);
     assert_eq!(code, 0, "{events:?}");
-    let lock = rig.folder().join("slots/b/server.lock");
-    assert!(!super::rig::holds(&lock), "{events:?}");
+    assert!(!rig.runs("b"), "{events:?}");
 }

@@ -74,3 +74,27 @@ fn an_outage_lets_it_through_or_puts_the_backup_back() {
     there.sort();
     assert_eq!((&*rig.live(), there), ("b", vec!["after".to_owned(), "kept".to_owned()]));
 }
+
+#[test]
+fn a_killed_roll_with_an_outage_loses_no_write() {
+    let rig = Rig::with_slot(&[]);
+    if !rig.is_sqlite() {
+        return;
+    }
+    let kill_at = |step: &str, flags: &[&str]| {
+        let mut child = rig.roll_until(flags, step).expect("the step comes");
+        child.kill().expect("kill the roll");
+        child.wait().expect("it ends");
+    };
+    rig.workspace("before");
+    kill_at("backup", &["--with-outage"]);
+    rig.roll_ok(&[]);
+    kill_at("ready", &["--with-outage"]);
+    assert_eq!(rig.roll(&["--back"]).1, 1);
+    // Once clients have been let in, the backup is no way back.
+    kill_at("warm", &["--with-outage", "--standby"]);
+    rig.workspace("during");
+    rig.kill(&rig.live());
+    rig.roll_ok(&["--back"]);
+    assert_eq!(rig.workspaces(), ["before", "during"]);
+}

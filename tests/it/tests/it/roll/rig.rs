@@ -192,6 +192,25 @@ impl Rig {
         (n, failed)
     }
 
+    /// Waits until a read through the front succeeds, and prints how long that took.
+    pub fn await_service(&self, after: &str) {
+        let (path, began) = ("/clusters/root/api/v1/namespaces", Instant::now());
+        until(after, || {
+            matches!(self.request("shard-admin", "GET", path, &Value::Null), Ok((200, _)))
+        });
+        println!("{after}: service after {:.2?}", began.elapsed());
+    }
+
+    /// A roll that must succeed.
+    pub fn roll_ok(&self, flags: &[&str]) {
+        let (events, code) = self.roll(flags);
+        assert_eq!(code, 0, "{events:?}");
+    }
+
+    pub fn runs(&self, slot: &str) -> bool {
+        holds(&self.folder().join("slots").join(slot).join("server.lock"))
+    }
+
     /// The workspaces below root.
     pub fn workspaces(&self) -> Vec<String> {
         let path = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces";
@@ -280,13 +299,12 @@ impl Rig {
 
     /// Kills a slot's server; it is dead, with its lock let go, when this returns.
     pub fn kill(&self, slot: &str) {
-        self.signal(slot, Signal::KILL);
-        let lock = self.folder().join("slots").join(slot).join("server.lock");
-        let began = Instant::now();
-        while holds(&lock) {
-            assert!(began.elapsed() < it::PATIENCE, "{slot} does not die");
-            std::thread::sleep(Duration::from_millis(5));
+        let pid = self.pid(slot);
+        // An old slot may have ended by itself.
+        if let Some(pid) = pid.filter(|_| self.runs(slot)) {
+            let _ = kill_process(pid, Signal::KILL);
         }
+        until("the slot dies", || !self.runs(slot) || self.pid(slot) != pid);
     }
 
     pub fn pause(&self, slot: &str) {
@@ -346,9 +364,17 @@ impl Drop for Rig {
     }
 }
 
+pub fn until(what: &str, mut is_done: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !is_done() {
+        assert!(began.elapsed() < it::PATIENCE, "{what}: not after {:?}", it::PATIENCE);
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
 /// Whether a lock is held.
 pub fn holds(lock: &Path) -> bool {
     use rustix::fs::{FlockOperation, flock};
     let Ok(file) = std::fs::File::open(lock) else { return false };
-    flock(&file, FlockOperation::NonBlockingLockExclusive).is_err()
+    flock(&file, FlockOperation::NonBlockingLockShared).is_err()
 }

@@ -1,0 +1,88 @@
+//! Starts a slot's process, through the supervisor if one runs.
+//!
+//! A child of the supervisor gets the service's control group, limits and sandbox, and outlives the
+//! login session of whoever ran `ferroplane roll`. The protocol is one JSON value each way.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::Shutdown;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+
+use fp_front::SlotName;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::context::Context;
+use crate::error::{Error, told};
+use crate::limits;
+use crate::process::{Process, Role};
+
+/// A process to start.
+#[derive(Serialize, Deserialize)]
+pub struct Launch {
+    pub slot: SlotName,
+    pub role: Role,
+    pub program: PathBuf,
+    pub argv: Vec<String>,
+    pub password: Option<String>,
+}
+
+type Reply = Result<(), String>;
+
+impl Launch {
+    /// Returns when the process holds its slot.
+    pub fn run(&self, cx: &Context) -> Result<(), Error> {
+        let socket = cx.layout.supervisor_socket();
+        if cx.settings.is_supervisor || !socket.exists() {
+            return self.spawn(cx);
+        }
+        let reply = UnixStream::connect(socket).and_then(|stream| {
+            send(&stream, self)?;
+            stream.set_read_timeout(Some(2 * limits::SPAWN_TIMEOUT))?;
+            receive::<Reply>(&stream)
+        });
+        match reply {
+            Ok(reply) => reply.map_err(Error::Failed),
+            Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+                cx.events.warning("the supervisor does not run: starting the slot without it");
+                self.spawn(cx)
+            }
+            Err(error) => Err(Error::Failed(format!("the supervisor does not answer: {error}"))),
+        }
+    }
+
+    fn spawn(&self, cx: &Context) -> Result<(), Error> {
+        let process = Process::new(&cx.layout.slot(&self.slot), self.role);
+        // The request of a roll that was killed may have been served in the meantime.
+        if !process.runs()? {
+            // The file at our own path may have been replaced or removed since we started.
+            process.start(
+                "/proc/self/exe".as_ref(),
+                &self.program,
+                &self.argv,
+                self.password.as_deref(),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Serves one request to the supervisor.
+pub fn serve(cx: &Context, stream: &UnixStream) -> io::Result<()> {
+    stream.set_nonblocking(false)?;
+    stream.set_read_timeout(Some(limits::READYZ_TIMEOUT))?;
+    let launch: Launch = receive(stream)?;
+    let (slot, program) = (&launch.slot, launch.program.display());
+    cx.events.step("start", &format!("start slot {slot} for a roll: {program}"));
+    let reply: Reply = launch.spawn(cx).map_err(|error| told(&error));
+    send(stream, &reply)
+}
+
+fn send(mut stream: &UnixStream, value: &impl Serialize) -> io::Result<()> {
+    stream.write_all(&serde_json::to_vec(value)?)?;
+    stream.shutdown(Shutdown::Write)
+}
+
+fn receive<T: DeserializeOwned>(stream: &UnixStream) -> io::Result<T> {
+    Ok(serde_json::from_reader(io::BufReader::new(stream.take(limits::FILE_BYTES_MAX)))?)
+}

@@ -1,0 +1,153 @@
+//! The supervisor: starts slots for rolls, and restarts them after a crash or a reboot.
+//!
+//! It has one thread and no state of its own, so it can be killed and restarted at any time. It
+//! repairs nothing while a roll runs, because a roll handles the death of its slots itself.
+
+mod plan;
+mod repair;
+
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Signal, WaitOptions, geteuid, wait};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::signal::unix::{self, SignalKind};
+
+use self::plan::Repair;
+use crate::context::Context;
+use crate::error::{Error, told};
+use crate::process::{Process, Role};
+use crate::{files, launch, layout, limits, lock};
+
+/// Why the supervisor has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// SIGTERM or SIGINT. The slots have been stopped.
+    Stopped,
+    /// SIGHUP. The slots still run, and the caller should execute the program again.
+    Reload,
+}
+
+/// Supervises the slots until a signal arrives.
+pub fn run(cx: &Context) -> Result<Ended, Error> {
+    files::make_folder(cx.layout.folder())?;
+    let _lock = lock::for_supervisor(&cx.layout)?;
+    let socket = cx.layout.supervisor_socket();
+    files::remove(&socket)?;
+    let inputs = Inputs::open(cx);
+    let mut inputs =
+        inputs.map_err(|e| Error::Failed(format!("listen on {}: {e}", socket.display())))?;
+    cx.events.step("supervise", &format!("supervising {}", cx.layout.folder().display()));
+    // A standby that keeps failing must not delay the restart of the live slot.
+    let (mut of_live, mut of_standby) = (Backoff::default(), Backoff::default());
+    let mut may_try = |repair: &Repair| match repair {
+        Repair::StartStandby(_) => of_standby.try_now(),
+        Repair::MakeLive(_) | Repair::ResumeRoll => of_live.try_now(),
+    };
+    let mut reported = None;
+    loop {
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        let problem = repair::run(cx, &mut may_try).err().map(|error| told(&error));
+        if let Some(problem) = problem.as_ref().filter(|_| problem != reported) {
+            cx.events.warning(problem);
+        }
+        reported = problem;
+        match cx.runtime.block_on(inputs.next()) {
+            Input::Check => {}
+            Input::Request(stream) => serve(cx, stream),
+            Input::End(Ended::Reload) => return Ok(Ended::Reload),
+            Input::End(Ended::Stopped) => break,
+        }
+    }
+    drop(inputs);
+    stop_slots(cx)?;
+    Ok(Ended::Stopped)
+}
+
+fn serve(cx: &Context, stream: UnixStream) {
+    // The socket's mode is only set after it has been created.
+    if stream.peer_cred().is_ok_and(|peer| peer.uid() == geteuid().as_raw())
+        && let Err(error) = stream.into_std().and_then(|stream| launch::serve(cx, &stream))
+    {
+        cx.events.warning(&format!("serve a roll's request: {error}"));
+    }
+}
+
+fn stop_slots(cx: &Context) -> Result<(), Error> {
+    cx.events.step("stop", "stop all slots");
+    for role in [Role::Server, Role::Store] {
+        let all = || layout::slot_names().map(|slot| Process::new(&cx.layout.slot(&slot), role));
+        all().try_for_each(|process| process.signal(Signal::TERM))?;
+        let deadline = Instant::now() + limits::STOP_TIMEOUT;
+        all().try_for_each(|process| process.kill_after(deadline - Instant::now()))?;
+    }
+    Ok(())
+}
+
+enum Input {
+    Check,
+    Request(UnixStream),
+    End(Ended),
+}
+
+struct Inputs {
+    listener: UnixListener,
+    terminate: unix::Signal,
+    interrupt: unix::Signal,
+    hangup: unix::Signal,
+    child: unix::Signal,
+}
+
+impl Inputs {
+    fn open(cx: &Context) -> io::Result<Self> {
+        let _in_runtime = cx.runtime.enter();
+        let socket = cx.layout.supervisor_socket();
+        let inputs = Self {
+            terminate: unix::signal(SignalKind::terminate())?,
+            interrupt: unix::signal(SignalKind::interrupt())?,
+            hangup: unix::signal(SignalKind::hangup())?,
+            child: unix::signal(SignalKind::child())?,
+            listener: UnixListener::bind(&socket)?,
+        };
+        std::fs::set_permissions(&socket, Permissions::from_mode(0o600))?;
+        Ok(inputs)
+    }
+
+    async fn next(&mut self) -> Input {
+        tokio::select! {
+            biased;
+            _ = self.terminate.recv() => Input::End(Ended::Stopped),
+            _ = self.interrupt.recv() => Input::End(Ended::Stopped),
+            Ok((stream, _)) = self.listener.accept() => Input::Request(stream),
+            _ = self.hangup.recv() => Input::End(Ended::Reload),
+            _ = self.child.recv() => Input::Check,
+            () = tokio::time::sleep(limits::SUPERVISE_EVERY) => Input::Check,
+        }
+    }
+}
+
+/// Spaces out restarts that follow each other closely, so that a crash loop costs little.
+#[derive(Default)]
+struct Backoff {
+    last: Option<Instant>,
+    pause: Duration,
+}
+
+impl Backoff {
+    /// Whether a restart may begin now. If so, it is counted.
+    fn try_now(&mut self) -> bool {
+        let waited = self.last.map_or(Duration::MAX, |last| last.elapsed());
+        if waited < self.pause {
+            return false;
+        }
+        // Only a restart that had to wait, or nearly so, is part of a loop.
+        self.pause = match waited < self.pause + 2 * limits::SUPERVISE_EVERY {
+            true => (2 * self.pause).clamp(limits::BACKOFF_FIRST, limits::BACKOFF_MAX),
+            false => Duration::ZERO,
+        };
+        self.last = Some(Instant::now());
+        true
+    }
+}
