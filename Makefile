@@ -11,7 +11,7 @@ ARGS ?= --bind-address=127.0.0.1
 # Uses the same features as the unit tests, so that Cargo does not rebuild most crates.
 IT := --workspace --test it
 
-.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy tools etcd build debug
+.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy tools etcd build debug
 
 ## run: build the server and start it (embedded store, files in .kcp); ARGS are start's flags
 run: build
@@ -65,19 +65,24 @@ siege: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) SIEGE_SECS=600 \
 	  $(CARGO) test --locked $(IT) siege -- --nocapture
 
+## scale: memory during and after full-size floods; start and deletion with 20,000 workspaces
+scale: need tools build
+	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
+	  $(CARGO) test --locked $(IT) isolation::scale -- --ignored --nocapture --test-threads=1
+
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls
 
-## rolls: 20 rolls under the load of client-go and kube, and 50 kills beside a standby; with KCP_BIN (a Go kcp) its rolls side by side, and the way from it and back
-rolls: need tools build
+## rolls: 20 rolls under the load of Go, Rust, curl, Python and Node clients, also through Caddy, and 50 kills beside a standby; with KCP_BIN (a Go kcp) its rolls side by side, and the way from it and back
+rolls: need tools writers build
 	$(CARGO) build --locked $(ROLLS)
-	$(ROLLS_BIN) roll $${KCP_BIN:+--kind ferroplane --kind kcp}
+	$(ROLLS_BIN) roll --caddy $${KCP_BIN:+--kind ferroplane --kind kcp}
 	$(ROLLS_BIN) kill
 	if test -n "$$KCP_BIN"; then $(ROLLS_BIN) migrate; fi
 
 # Not in `test`: kube and what it needs build for minutes.
 ## rolls-test: lints and tests of the program behind `rolls`, and a short run of it
-rolls-test: need need-deny tools build
+rolls-test: need need-deny tools writers build
 	$(CARGO) fmt $(ROLLS) --check
 	$(CARGO) clippy $(ROLLS) --all-targets --locked -- -D warnings
 	$(TOOLS)/bin/cargo-deny --log-level error $(ROLLS) --locked check bans licenses sources
@@ -146,6 +151,12 @@ tools: need-go need-caddy etcd
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm3 helm.sh/helm/v3/cmd/helm
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm4 helm.sh/helm/v4/cmd/helm
 	cd tests/tools/applyoracle && $(GO) build -o $(TOOLS)/applyoracle .
+
+# The plain HTTP clients of `rolls`. They also need node.
+writers: need-go
+	cd tests/tools/writers && $(GO) build -o $(TOOLS)/writer .
+	python3 -m venv $(TOOLS)/python
+	$(TOOLS)/python/bin/pip install --quiet -r tests/tools/writers/requirements.txt
 
 # The server that the tests of the store on etcd start: Debian's is older than 3.5.
 etcd: need-go

@@ -82,7 +82,7 @@ impl Server {
     }
 
     /// Waits until the server has nothing to do, or [`PATIENCE`] has gone by.
-    fn rest(&self) {
+    pub fn rest(&self) {
         const LOOKED_AT: Duration = Duration::from_millis(50);
         const AT_REST_NS: u64 = 1_000_000;
         let began = Instant::now();
@@ -146,7 +146,8 @@ impl Server {
         pointers.filter_map(|at| of_pointer(at).map(|(_, _, size)| *size)).max().unwrap_or(0)
     }
 
-    fn memory_kib(&self, key: &str) -> u64 {
+    /// A line of `/proc/<pid>/status`, such as `VmRSS:`.
+    pub fn memory_kib(&self, key: &str) -> u64 {
         let path = format!("/proc/{}/status", self.pid());
         let status = std::fs::read_to_string(path).expect("the server runs");
         let line = status.lines().find_map(|l| l.strip_prefix(key)).expect("a line");

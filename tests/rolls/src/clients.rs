@@ -1,5 +1,6 @@
 //! The load clients: processes that speak the protocol of [`crate::records`].
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -18,9 +19,18 @@ const PATIENCE: Duration = Duration::from_secs(400);
 /// How long events may be under way after the last write.
 const SETTLE: Duration = Duration::from_secs(3);
 
+/// A way to the slots: the front itself, or Caddy before it.
+#[derive(Clone)]
+pub struct Route {
+    /// Appended to the names of its clients.
+    pub suffix: &'static str,
+    pub address: SocketAddr,
+    pub kubeconfig: PathBuf,
+}
+
 /// What all clients together do.
 pub struct Share<'a> {
-    pub kubeconfig: &'a Path,
+    pub routes: &'a [Route],
     pub workspaces: &'a [String],
     pub n_namespaces: u32,
     pub n_informers: u32,
@@ -28,13 +38,13 @@ pub struct Share<'a> {
     pub rate: u32,
 }
 
-/// What each of four libraries and protocols has told.
-pub type Told = Vec<(&'static str, Vec<Record>)>;
+/// What each client has reported.
+pub type Told = Vec<(String, Vec<Record>)>;
 
 pub struct Clients(Vec<Client>);
 
 struct Client {
-    name: &'static str,
+    name: String,
     child: Child,
     stdin: ChildStdin,
     state: watch::Receiver<State>,
@@ -50,7 +60,7 @@ enum State {
 }
 
 impl Clients {
-    /// Starts four clients, waits until their informers have synced, and lets the load begin.
+    /// Starts four clients on each route, waits until their informers have synced, and lets the load begin.
     pub async fn start(share: &Share<'_>) -> Result<Self> {
         let go = tool("rollclient")?;
         let own = std::env::current_exe()?;
@@ -60,9 +70,10 @@ impl Clients {
             ("kube HTTP/2", "kube2", &own, false),
             ("kube HTTP/1.1", "kube1", &own, true),
         ];
-        let n = kinds.len() as u32;
+        let n = (kinds.len() * share.routes.len()) as u32;
+        let kinds = share.routes.iter().flat_map(|route| kinds.map(|kind| (route, kind)));
         let mut all = Vec::new();
-        for (at, (told_as, name, program, http1)) in (0..).zip(kinds) {
+        for (at, (route, (told_as, name, program, http1))) in (0..).zip(kinds) {
             // What does not divide goes to the first.
             let part = |whole: u32| whole / n + u32::from(at < whole % n);
             let before = |whole: u32| (0..at).map(|at| whole / n + u32::from(at < whole % n)).sum();
@@ -73,17 +84,17 @@ impl Clients {
             }
             command
                 .arg("--kubeconfig")
-                .arg(share.kubeconfig)
+                .arg(&route.kubeconfig)
                 .args(["--workspaces", &share.workspaces.join(",")])
                 .args(["--namespaces", &share.n_namespaces.to_string()])
                 .args(["--informers", &part(share.n_informers).to_string()])
                 .args(["--first", &first.to_string()])
                 .args(["--rate", &part(share.rate).to_string()])
-                .args(["--name", name]);
+                .args(["--name", &format!("{name}{}", route.suffix)]);
             if http1 {
                 command.arg("--http1");
             }
-            all.push(Client::start(told_as, command)?);
+            all.push(Client::start(format!("{told_as}{}", route.suffix), command)?);
         }
         let mut clients = Self(all);
         clients.reach(State::Ready).await?;
@@ -101,7 +112,7 @@ impl Clients {
         for client in self.0 {
             let records =
                 timeout(PATIENCE, client.read).await.context("a client does not end")??;
-            told.push((client.name, records.with_context(|| client.name)?));
+            told.push((client.name.clone(), records.context(client.name)?));
         }
         Ok(told)
     }
@@ -128,7 +139,7 @@ impl Clients {
 }
 
 impl Client {
-    fn start(name: &'static str, mut command: Command) -> Result<Self> {
+    fn start(name: String, mut command: Command) -> Result<Self> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().with_context(|| format!("run {command:?}"))?;
         let stdin = child.stdin.take().context("its stdin")?;
@@ -155,7 +166,7 @@ impl Client {
 }
 
 /// A program of `make tools`.
-fn tool(name: &str) -> Result<PathBuf> {
+pub fn tool(name: &str) -> Result<PathBuf> {
     let folder = std::env::var_os("TOOLS").context("TOOLS names the folder of `make tools`")?;
     Ok(Path::new(&folder).join(name))
 }

@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use http::{Request, Response};
+use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::client::legacy::Client as Pool;
 use hyper_util::rt::TokioExecutor;
@@ -43,11 +44,15 @@ impl Connect {
         Self::with(config, false)
     }
 
-    /// A client without a user, for what everybody may read.
-    pub fn anonymous(address: SocketAddr) -> Result<Client> {
-        let mut config = Config::new(format!("https://{address}").parse()?);
-        config.accept_invalid_certs = true;
-        Ok(Client::try_from(config)?)
+    /// Asks for `/readyz` once, and closes the connection afterwards unless it `keeps` it.
+    pub async fn readyz(&self, address: SocketAddr, keeps: bool) -> Result<()> {
+        let request = Request::get(format!("https://{address}/readyz"))
+            .header(http::header::CONNECTION, if keeps { "keep-alive" } else { "close" });
+        let sent = self.send.clone().oneshot(request.body(Body::empty())?).await;
+        let response = sent.map_err(anyhow::Error::from_boxed)?;
+        ensure!(response.status().is_success(), "{}", response.status());
+        response.into_body().collect().await?;
+        Ok(())
     }
 
     fn with(config: Config, http1: bool) -> Result<Self> {

@@ -38,7 +38,7 @@ pub struct Figures {
     pub requests: usize,
     pub requests_per_client: BTreeMap<String, usize>,
     pub failed: usize,
-    /// Those that failed, by what they were told ([`reason`]).
+    /// Those that failed, by client and error ([`reason`]).
     pub failed_by: BTreeMap<String, usize>,
     /// Those that failed, by when they were sent: in a swap, or between two.
     pub failed_when: BTreeMap<String, usize>,
@@ -92,7 +92,7 @@ pub fn figures(slots: &str, told: &Told, swaps: &[Swap]) -> Figures {
     let (mut gaps, mut steady, mut in_swap) = (Vec::new(), Vec::new(), Vec::new());
     let mut faults = Vec::new();
     for (name, records) in told {
-        let requests = figures.requests_per_client.entry((*name).into()).or_default();
+        let requests = figures.requests_per_client.entry(name.clone()).or_default();
         for record in records {
             match record {
                 Record::Request(request) => {
@@ -100,7 +100,10 @@ pub fn figures(slots: &str, told: &Told, swaps: &[Swap]) -> Figures {
                     figures.retried_inside += u64::from(request.retries);
                     if !request.error.is_empty() {
                         figures.failed += 1;
-                        *figures.failed_by.entry(reason(&request.error)).or_default() += 1;
+                        *figures
+                            .failed_by
+                            .entry(format!("{name}: {}", reason(&request.error)))
+                            .or_default() += 1;
                         *figures.failed_when.entry(when(request.at, swaps)).or_default() += 1;
                         figures.failed_watches += usize::from(request.verb == "watch");
                         faults.push((request.at, of_request(name, request)));

@@ -25,8 +25,8 @@ fn swap(began: i64, ended: i64, waits: &[u64]) -> Swap {
 #[test]
 fn a_clean_run() {
     let told = vec![
-        ("go", vec![request(1_000, 2_000, ""), request(50_000, 9_000, ""), wrote(2), saw(0, 3)]),
-        ("kube", vec![wrote(1), saw(1, 3), Record::Gap { at: 50_000, us: 7_500, informer: 1 }]),
+        ("go".to_owned(), vec![request(1_000, 2_000, ""), request(50_000, 9_000, ""), wrote(2), saw(0, 3)]),
+        ("kube".to_owned(), vec![wrote(1), saw(1, 3), Record::Gap { at: 50_000, us: 7_500, informer: 1 }]),
     ];
     let swaps = [swap(40_000, 60_000, &[3, 40]), swap(80_000, 90_000, &[5])];
     let figures = figures("ferroplane", &told, &swaps);
@@ -81,10 +81,10 @@ fn what_clients_notice_is_counted_and_told() {
         what: what.into(),
     };
     let told = vec![
-        ("go", vec![request(45_000, 2_000, "reset"), request(46_000, 0, "conflict"), wrote(10)]),
+        ("go".to_owned(), vec![request(45_000, 2_000, "reset"), request(46_000, 0, "conflict"), wrote(10)]),
         // One of two writes that failed may have been done.
-        ("kube", vec![saw(0, 11), saw(1, 12), saw(2, 8)]),
-        ("old", vec![Record::Relist(notice("")), Record::Missed(notice("a=3 after 1"))]),
+        ("kube".to_owned(), vec![saw(0, 11), saw(1, 12), saw(2, 8)]),
+        ("old".to_owned(), vec![Record::Relist(notice("")), Record::Missed(notice("a=3 after 1"))]),
     ];
     let figures = figures("kcp", &told, &[swap(40_000, 60_000, &[])]);
     assert!(!figures.is_clean());
@@ -107,7 +107,7 @@ fn failures_of_one_reason_are_counted_together() {
         r#"Put "https://127.0.0.1:42477/b": stream error: stream ID 7; INTERNAL_ERROR"#,
         "503 Service Unavailable",
     ];
-    let told = vec![("go", told.iter().map(|error| request(0, 1, error)).collect())];
+    let told = vec![("go".to_owned(), told.iter().map(|error| request(0, 1, error)).collect())];
     let failed_by = figures("kcp", &told, &[]).failed_by;
     expect![[r#"
         {
@@ -121,7 +121,7 @@ fn failures_of_one_reason_are_counted_together() {
 #[test]
 fn failures_are_counted_by_when_they_were_sent() {
     let at = [5_000, 10_000, 20_000, 20_001, 30_000];
-    let told = vec![("go", at.iter().map(|at| request(*at, 1, "reset")).collect())];
+    let told = vec![("go".to_owned(), at.iter().map(|at| request(*at, 1, "reset")).collect())];
     let swaps = [swap(10_000, 20_000, &[]), swap(30_000, 40_000, &[])];
     let failed_when = figures("kcp", &told, &swaps).failed_when;
     expect![[r#"

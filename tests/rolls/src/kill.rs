@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use fp_front::{Kind, SlotName};
 use futures_util::StreamExt;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
@@ -15,10 +16,9 @@ use tokio::time::timeout;
 use crate::connect::Connect;
 use crate::figures::{Spread, spread};
 use crate::site::{Programs, Site};
-use crate::standby::Slot;
 
 /// Within this time a write must succeed again.
-const SERVING_WITHIN: Duration = Duration::from_secs(2);
+const SERVING_WITHIN: Duration = Duration::from_secs(1);
 /// Within this time every watch must have ended.
 const TOLD_WITHIN: Duration = Duration::from_millis(100);
 /// When waiting is given up.
@@ -62,17 +62,16 @@ impl Kills {
 }
 
 pub async fn run(folder: &Path, programs: Programs, times: u32, watches: u32) -> Result<Kills> {
-    let site = Site::start(folder, programs).await?;
-    let mut live = Slot::start(&site, 0).await?;
-    site.control.flip(&live.name).await?;
-    let kubeconfig = site.state.join("root-0/admin.kubeconfig");
+    let mut site = Site::start(folder, programs).await?;
+    site.roll(Kind::Ferroplane, &Default::default()).await.context("start the slots")?;
+    let kubeconfig = site.kubeconfig();
     let (mut serving, mut told, mut failed_tries) = (Vec::new(), Vec::new(), 0);
     for n in 0..times {
-        let standby = Slot::start(&site, n + 1).await.context("start the standby")?;
-        site.control.standby(&standby.name).await?;
+        let live =
+            timeout(PATIENCE, await_standby(&site)).await.context("there is no standby")??;
         let open = watch(&kubeconfig, watches).await?;
         let killed = Instant::now();
-        live.kill().await?;
+        site.kill(&live)?;
         let (again, failed) = serve_again(&kubeconfig, n, killed).await?;
         let ended = timeout(PATIENCE, open.join_all()).await.context("a watch does not end")?;
         serving.push(again);
@@ -80,7 +79,6 @@ pub async fn run(folder: &Path, programs: Programs, times: u32, watches: u32) ->
         failed_tries += failed;
         let latest = told.iter().rev().take(ended.len()).max().copied().unwrap_or_default();
         eprintln!("kill {} of {times}: serving after {again:?}, told after {latest:?}", n + 1);
-        live = standby;
     }
     let late = |all: &[Duration], limit| all.iter().filter(|time| **time > limit).count();
     let micros = |all: Vec<Duration>| spread(all.iter().map(|d| d.as_micros() as i64).collect());
@@ -92,6 +90,20 @@ pub async fn run(folder: &Path, programs: Programs, times: u32, watches: u32) ->
         told: micros(told),
         failed_tries,
     })
+}
+
+/// Waits until the supervisor has restarted the slot that was killed. Returns the live slot.
+async fn await_standby(site: &Site) -> Result<SlotName> {
+    loop {
+        // Kills that follow each other closely would look like a crash loop.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let status = site.control.status().await?;
+        if let Some(standby) = status.standby.and_then(|slot| status.slots.get(&slot))
+            && tokio::net::TcpStream::connect(standby.address).await.is_ok()
+        {
+            return status.live.context("no slot is live");
+        }
+    }
 }
 
 /// Opens watches, half of them over HTTP/1.1; each task answers when its watch has ended.

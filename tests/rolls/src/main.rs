@@ -5,6 +5,7 @@
 //! every informer holds what it sees against that; at the end the number of its events is held
 //! against the number of writes. A program prints a table and one line of JSON, and ends with 1 if
 //! a request failed, an informer listed again, or an event was missed or repeated.
+//! Plain HTTP clients of five libraries, and readiness polls, run beside them ([`writers`]).
 //!
 //! The environment names the programs: `FERROPLANE`, `TOOLS` (the folder of `make tools`) and, for
 //! slots of Go kcp, `KCP_BIN`.
@@ -21,9 +22,9 @@ mod prober;
 mod records;
 mod roll;
 mod site;
-mod standby;
 mod watch_gaps;
 mod worker;
+mod writers;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -130,7 +131,7 @@ async fn run(command: Command) -> Result<bool> {
         }
         Command::Kill { times, watches, site } => {
             let folder = site.folder(0)?;
-            let programs = Programs { fail_over: true, ..site.programs()? };
+            let programs = Programs { standby: true, ..site.programs()? };
             let kills = kill::run(folder.path(), programs, times, watches).await?;
             print!("{}", kills.table());
             println!("{}", serde_json::to_string(&kills)?);
@@ -178,7 +179,7 @@ impl SiteArgs {
             ferroplane: named("FERROPLANE").context("FERROPLANE names the program")?,
             kcp: named("KCP_BIN"),
             store: self.store.clone(),
-            fail_over: false,
+            standby: false,
         })
     }
 

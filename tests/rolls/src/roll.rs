@@ -10,7 +10,7 @@ use fp_front::control::Client as Control;
 use fp_front::{Kind, SlotName};
 use tokio::sync::watch;
 
-use crate::clients::{Clients, Share};
+use crate::clients::{Clients, Route, Share};
 use crate::connect::Connect;
 use crate::content;
 use crate::figures::{Figures, Swap, figures};
@@ -19,6 +19,7 @@ use crate::pauses::Pauses;
 use crate::prober::Prober;
 use crate::records::now;
 use crate::site::{POLL, Programs, Site};
+use crate::writers::Writers;
 
 /// How long an old slot may keep connections until the swap counts as over; it ends in the
 /// background.
@@ -45,6 +46,9 @@ pub struct Load {
     /// A workspace is made this often while slots are swapped, to see the controllers pause
     #[arg(long, default_value_t = 50)]
     pub probe_ms: u64,
+    /// Runs every client a second time, through Caddy with deploy/caddy/front.Caddyfile
+    #[arg(long)]
+    pub caddy: bool,
 }
 
 /// Starts a slot of the first kind and swaps it for one of each other kind in turn.
@@ -58,22 +62,26 @@ pub async fn run(
     let (first, others) = kinds.split_first().context("no slot to start")?;
     let mut site = Site::start(folder, programs).await?;
     site.roll(*first, &watch::Sender::default()).await.context("start the first slot")?;
-    let mut kubeconfig = site.kubeconfig().await?;
-    if kinds.contains(&Kind::Kcp) {
-        kubeconfig = kubeconfig::for_kcp(&kubeconfig, site.address)?;
+    let mut routes = Vec::new();
+    let caddy = if load.caddy { Some(("-caddy", site.start_caddy().await?)) } else { None };
+    for (suffix, address) in [("", site.address)].into_iter().chain(caddy) {
+        let kubeconfig = kubeconfig::copy(&site.kubeconfig(), address, kinds.contains(&Kind::Kcp))?;
+        routes.push(Route { suffix, address, kubeconfig });
     }
-    let connect = Connect::new(&kubeconfig, false).await?;
+    let connect = Connect::new(&routes[0].kubeconfig, false).await?;
     let workspaces = content::make(&connect, load.workspaces, load.namespaces).await?;
     let probes = content::make_workspace(&connect, "probes").await?;
 
     let share = Share {
-        kubeconfig: &kubeconfig,
+        routes: &routes,
         workspaces: &workspaces,
         n_namespaces: load.namespaces,
         n_informers: load.informers,
         rate: load.rate,
     };
     let clients = Clients::start(&share).await.context("start the clients")?;
+    let mut writers = Writers::default();
+    routes.iter().try_for_each(|route| writers.start(route, &site.certificate()))?;
     let pauses = Pauses::start();
     let between = Duration::from_secs(load.secs_between);
     tokio::time::sleep(between).await;
@@ -90,7 +98,7 @@ pub async fn run(
         tokio::time::sleep(between).await;
     }
     let own_pause_ms = pauses.most().as_secs_f64() * 1000.0;
-    let told = clients.end().await?;
+    let told = [writers.end().await?, clients.end().await?].concat();
     Ok(Figures { own_pause_ms, ..figures(told_as, &told, &swaps) })
 }
 

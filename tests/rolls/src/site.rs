@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use fp_front::control::Client as Control;
 use fp_front::{Kind, SlotName};
 use rustix::process::{Pid, Signal, kill_process};
@@ -14,6 +14,9 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
+use crate::clients::tool;
+
+const CADDYFILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/caddy/front.Caddyfile");
 /// How long a front may take until it answers.
 const START_WAIT: Duration = Duration::from_secs(60);
 pub const POLL: Duration = Duration::from_millis(10);
@@ -25,8 +28,8 @@ pub struct Programs {
     pub kcp: Option<PathBuf>,
     /// As `--etcd-servers` has it; a SQLite file in the folder where it is not named.
     pub store: Option<String>,
-    /// Whether the front fails over by itself.
-    pub fail_over: bool,
+    /// Whether rolls start a standby.
+    pub standby: bool,
 }
 
 pub struct Site {
@@ -34,7 +37,8 @@ pub struct Site {
     /// The front's folder.
     pub state: PathBuf,
     pub store: String,
-    _front: Child,
+    /// The front, the supervisor and Caddy.
+    services: Vec<Child>,
     pub control: Control,
     /// What clients connect to.
     pub address: SocketAddr,
@@ -42,15 +46,12 @@ pub struct Site {
 }
 
 impl Site {
-    /// Starts a front.
+    /// Starts a front and a supervisor.
     pub async fn start(folder: &Path, programs: Programs) -> Result<Self> {
         let state = folder.join("state");
         let mut command = Command::new(&programs.ferroplane);
         command.arg("front").arg(format!("--state-directory={}", state.display()));
-        command.args(["--listen-address=127.0.0.1:0", "--drain-timeout=1s"]);
-        if programs.fail_over {
-            command.arg("--fail-over");
-        }
+        command.args(["--listen-address=127.0.0.1:0", "--drain-timeout=1s", "--fail-over"]);
         let front = spawn(command, &folder.join("front.log"))?;
         let control = Control::new(&state);
         let deadline = Instant::now() + START_WAIT;
@@ -61,13 +62,15 @@ impl Site {
                 Err(_) => tokio::time::sleep(POLL).await,
             }
         };
-        std::fs::create_dir_all(state.join("store"))?;
+        let mut command = Command::new(&programs.ferroplane);
+        command.arg("supervise").arg(format!("--state-directory={}", state.display()));
+        let supervisor = spawn(command, &folder.join("supervisor.log"))?;
         let file = format!("sqlite://{}", state.join("store/state.db").display());
         Ok(Self {
             state,
             store: programs.store.clone().unwrap_or(file),
             programs,
-            _front: front,
+            services: vec![front, supervisor],
             control,
             address: status.listen,
             n_rolls: 0,
@@ -86,7 +89,7 @@ impl Site {
             .args(["roll", "--no-wait", "-o", "json", "--kind", kind])
             .arg(format!("--state-directory={}", self.state.display()))
             .arg(format!("--to={}", program.display()))
-            .args(["--ready-timeout=300s"]);
+            .args(["--ready-timeout=300s", &format!("--standby={}", self.programs.standby)]);
         if self.n_rolls == 0 {
             command.arg(format!("--store={}", self.store));
         }
@@ -119,16 +122,52 @@ impl Site {
         Ok((live, address))
     }
 
-    /// The kubeconfig that the live slot wrote.
-    pub async fn kubeconfig(&self) -> Result<PathBuf> {
-        let (live, _) = self.live().await?;
-        Ok(self.state.join(format!("slots/{live}/root/admin.kubeconfig")))
+    pub fn kubeconfig(&self) -> PathBuf {
+        self.state.join("admin.kubeconfig")
+    }
+
+    pub fn certificate(&self) -> PathBuf {
+        self.state.join("shared/apiserver.crt")
+    }
+
+    /// Sends SIGKILL to a slot's server.
+    pub fn kill(&self, slot: &SlotName) -> Result<()> {
+        end(&self.state.join(format!("slots/{slot}/server.json"))).context("the slot does not run")
+    }
+
+    /// Starts Caddy before the front, with the slots' certificate. Returns its address.
+    pub async fn start_caddy(&mut self) -> Result<SocketAddr> {
+        let address = SocketAddr::new(self.address.ip(), free_port::free_port());
+        let (folder, certificate) = (self.state.with_file_name("caddy"), self.certificate());
+        let mut command = Command::new(tool("caddy")?);
+        command
+            .args(["run", "--adapter=caddyfile", "--config", CADDYFILE])
+            .envs([
+                ("PUBLIC_NAME", format!("https://{address}")),
+                ("FRONT", self.address.to_string()),
+            ])
+            .envs([("BIND", "127.0.0.1"), ("CERTIFICATE", "files")])
+            .envs([
+                ("CERT", &certificate),
+                ("CA", &certificate),
+                ("HOME", &folder),
+                ("STORAGE", &folder),
+            ])
+            .env("KEY", certificate.with_extension("key"));
+        self.services.push(spawn(command, &folder.with_extension("log"))?);
+        let deadline = Instant::now() + START_WAIT;
+        while tokio::net::TcpStream::connect(address).await.is_err() {
+            ensure!(Instant::now() < deadline, "Caddy does not listen");
+            tokio::time::sleep(POLL).await;
+        }
+        Ok(address)
     }
 }
 
 impl Drop for Site {
     /// Slots outlive the roll that started them.
     fn drop(&mut self) {
+        self.services.clear();
         for slot in std::fs::read_dir(self.state.join("slots")).into_iter().flatten().flatten() {
             for name in ["server.json", "store.json"] {
                 end(&slot.path().join(name));
@@ -149,7 +188,7 @@ fn end(file: &Path) -> Option<()> {
 }
 
 /// Starts a program whose output goes to a file, and which ends with the value.
-pub fn spawn(mut command: Command, log: &Path) -> Result<Child> {
+fn spawn(mut command: Command, log: &Path) -> Result<Child> {
     let log = std::fs::File::options().create(true).append(true).open(log)?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
     command.spawn().with_context(|| format!("run {command:?}"))

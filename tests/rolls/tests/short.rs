@@ -24,6 +24,5 @@ fn clients_notice_nothing_of_two_rolls() {
 
 #[test]
 fn a_write_succeeds_after_a_kill() {
-    // Within two seconds, it is: what the program promises of a standby.
     check(&["kill", "--times=2", "--watches=4"]);
 }

@@ -8,6 +8,7 @@ mod owners;
 mod providers;
 mod requests;
 mod roles;
+mod scale;
 mod siege;
 mod takeover;
 mod trusted;

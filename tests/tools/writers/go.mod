@@ -1,0 +1,3 @@
+module ferroplane.dev/writer
+
+go 1.26
