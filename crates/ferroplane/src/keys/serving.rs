@@ -40,10 +40,14 @@ pub fn serving_pair(dir: Option<&Path>, hosts: &[String]) -> Result<Pair, Error>
         read_if_there(&path).map_err(|source| Error::Read { path, source })
     };
     let path = dir.join(CERTIFICATE);
-    let (old, key) = match (read(CERTIFICATE)?, read(KEY)?) {
+    // Without the CA's key, as after a Go kcp, a renewal breaks every kubeconfig. That is only worth
+    // it for the first host, which is the one that clients use.
+    let ca_key = read(CA_KEY)?;
+    let needed = if ca_key.is_some() { hosts } else { &hosts[..hosts.len().min(1)] };
+    let (old, stored_key) = match (read(CERTIFICATE)?, read(KEY)?) {
         (Some(_), None) => return Err(Error::Half { path, other: dir.join(KEY) }),
         (None, key) => (None, key),
-        (Some(certificate), Some(key)) => match check(&certificate, hosts) {
+        (Some(certificate), Some(key)) => match check(&certificate, needed) {
             Check::Valid => return Ok(Pair { certificate, key }),
             Check::NotOurs(missing) => {
                 warn!(path = %path.display(), missing, "the serving certificate lacks an address of this server");
@@ -58,8 +62,8 @@ pub fn serving_pair(dir: Option<&Path>, hosts: &[String]) -> Result<Pair, Error>
     std::fs::create_dir_all(dir).map_err(|source| Error::Read { path: dir.to_owned(), source })?;
     // The keys are written first: a start that was cut off leaves keys, which get a certificate
     // here.
-    let ca_key = key_file(dir.join(CA_KEY), read(CA_KEY)?)?;
-    let key = key_file(dir.join(KEY), key)?;
+    let ca_key = key_file(dir.join(CA_KEY), ca_key)?;
+    let key = key_file(dir.join(KEY), stored_key.clone())?;
     let known = old.as_deref().and_then(|chain| authority_of(chain, &ca_key));
     if old.is_some() && known.is_none() {
         warn!("the serving certificate has a new CA: clients need the new admin.kubeconfig");
@@ -70,7 +74,8 @@ pub fn serving_pair(dir: Option<&Path>, hosts: &[String]) -> Result<Pair, Error>
     };
     let pair = sign(&ca, hosts, &key)?;
     write_atomically(&path, &pair.certificate, 0o644)?;
-    Ok(pair)
+    // rcgen would label the PKCS #1 key of a Go kcp as PKCS #8.
+    Ok(Pair { key: stored_key.unwrap_or(pair.key), ..pair })
 }
 
 /// The key of a file with this content, or a new one, which is written.
@@ -226,8 +231,9 @@ mod tests {
             Check::Valid
         ));
         assert_eq!(pair(&["kcp.example.com"]).certificate, second.certificate);
-        // Made by a version that did not keep the CA's key.
+        // A Go kcp does not keep the CA's key.
         std::fs::remove_file(dir.path().join(CA_KEY)).expect("remove");
+        assert_eq!(pair(&["kcp.example.com", "10.0.0.1"]).certificate, second.certificate);
         let third = pair(&["10.0.0.1"]);
         assert_ne!(ca(&third), ca(&first));
         assert!(matches!(check(&third.certificate, &hosts(&["10.0.0.1"])), Check::Valid));
