@@ -84,7 +84,7 @@ pub fn run(given: &ArgMatches) -> Result<u8> {
         Ok(asked) => asked,
         Err(error) => return Ok(refuse(REFUSED, &format!("{error:#}"))),
     };
-    let cx =
+    let mut cx =
         context::Context::new(&folder, Events::new(json), settings).context("start threads")?;
     let (_lock, begun) = match prepare(&cx, &request) {
         Ok(begun) => begun,
@@ -102,6 +102,7 @@ pub fn run(given: &ArgMatches) -> Result<u8> {
         std::io::stdout().lock().write_all(lines.as_bytes()).context("print the plan")?;
         return Ok(0);
     }
+    cx.find_supervisor();
     Ok(end(&cx.events, Execution::new(&cx, begun).run()))
 }
 
@@ -162,13 +163,8 @@ fn asked(given: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
         go_back: given.get_flag("back"),
         id: id(),
     };
-    let settings = Settings {
-        exec,
-        ready_timeout,
-        probe_timeout,
-        wait: !given.get_flag("no-wait"),
-        is_supervisor: false,
-    };
+    let settings =
+        Settings { exec, ready_timeout, probe_timeout, wait: !given.get_flag("no-wait") };
     Ok((request, settings, absolute(folder)?))
 }
 

@@ -21,6 +21,7 @@ use fp_keyspace::Layout;
 use fp_net::{BindOptions, Listener, PemPair, Tls, TlsOptions};
 use fp_object::json::STACK_BYTES;
 use fp_registry::store::StoreBackend;
+use fp_roll::process::MAX_CONNECTIONS;
 use fp_store::Store;
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
@@ -88,8 +89,10 @@ async fn serve(
     let accounts = accounts(options, root)?;
     progress.step("Keys and certificates");
 
-    let listener =
-        Listener::bind(SocketAddr::new(options.bind, options.port), BindOptions::default())?;
+    let connections_max = std::env::var(MAX_CONNECTIONS).ok().map(|n| n.parse()).transpose();
+    let connections_max = connections_max.context(MAX_CONNECTIONS)?;
+    let bind = BindOptions { connections_max, ..BindOptions::default() };
+    let listener = Listener::bind(SocketAddr::new(options.bind, options.port), bind)?;
     let bound = listener.addr();
     let urls = address::urls(options, &host, bound);
     if let Some(accounts) = &accounts {

@@ -36,7 +36,6 @@ pub fn run(given: &ArgMatches) -> Result<()> {
         ready_timeout: READY_TIMEOUT,
         probe_timeout: None,
         wait: false,
-        is_supervisor: true,
     };
     let cx = Context::new(&folder, Events::new(Some(false)), settings).context("start threads")?;
     match supervise::run(&cx)? {

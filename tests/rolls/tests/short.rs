@@ -1,5 +1,4 @@
-//! A short run of each kind against the real program: what must be zero is zero. Times are not
-//! asked for, so that a busy machine proves nothing wrong.
+//! A short run of each kind against the real program: what must be zero is zero.
 
 use std::process::Command;
 

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-/// Connections that are open at once. At the limit, the user with the most loses some. It is below
-/// the limit of a front, which cannot tell users apart.
-pub const CONNECTIONS_MAX: usize = 18_000;
+/// Connections that are open at once. At the limit, the user with the most loses some.
+pub const CONNECTIONS_MAX: usize = 20_000;
 /// Connections that the kernel holds for us while we are busy.
 pub const BACKLOG: u32 = 1024;
 /// From the accepted socket to the end of the TLS handshake.

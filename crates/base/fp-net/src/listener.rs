@@ -14,12 +14,15 @@ use crate::{Error, limits};
 pub struct BindOptions {
     /// `SO_REUSEPORT`: another process may listen on the port too (`--permit-port-sharing`).
     pub share_port: bool,
+    /// Lowers [`limits::CONNECTIONS_MAX`].
+    pub connections_max: Option<usize>,
 }
 
 /// A listening socket. Connections queue in the kernel from here on, before [`crate::serve`].
 pub struct Listener {
     socket: Socket,
     addr: SocketAddr,
+    pub(crate) connections_max: Option<usize>,
 }
 
 enum Socket {
@@ -51,7 +54,7 @@ impl Listener {
         socket.bind(addr).map_err(failed)?;
         let tcp = socket.listen(limits::BACKLOG).map_err(failed)?;
         let addr = tcp.local_addr().map_err(failed)?;
-        Ok(Self { socket: Socket::Tcp(tcp), addr })
+        Ok(Self { socket: Socket::Tcp(tcp), addr, connections_max: options.connections_max })
     }
 
     /// Binds a Unix socket; a socket that an earlier process left at `path` is removed, another
@@ -65,7 +68,11 @@ impl Listener {
         }
         let listener = UnixListener::bind(path).map_err(failed)?;
         let addr = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
-        Ok(Self { socket: Socket::Unix { listener, path: path.to_owned() }, addr })
+        Ok(Self {
+            socket: Socket::Unix { listener, path: path.to_owned() },
+            addr,
+            connections_max: None,
+        })
     }
 
     /// The address that is bound, with its real port; of a Unix socket `0.0.0.0:0`.

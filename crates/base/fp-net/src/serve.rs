@@ -134,7 +134,8 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut connections = Connections::new(eviction::raise_limit());
+    let limit = eviction::raise_limit().min(listener.connections_max.unwrap_or(usize::MAX));
+    let mut connections = Connections::new(limit);
     loop {
         let full = connections.is_full();
         tokio::select! {

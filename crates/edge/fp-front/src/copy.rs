@@ -13,6 +13,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::sleep;
 
 use crate::limits;
 use crate::pipes::{Pipe, Pipes};
@@ -41,12 +42,18 @@ pub async fn both_ways(
     traffic: &Traffic,
 ) -> End {
     let (mut up, mut down) = (Flow::new(), Flow::new());
+    let mut linger = None;
     poll_fn(|cx| {
         let there = up.poll(cx, client, server, pipes, || traffic.record(Side::Client));
         let back = down.poll(cx, server, client, pipes, || traffic.record(Side::Server));
         match (there, back) {
             (Poll::Ready(End::Died), _) | (_, Poll::Ready(End::Died)) => Poll::Ready(End::Died),
             (Poll::Ready(End::Closed), Poll::Ready(End::Closed)) => Poll::Ready(End::Closed),
+            // A client that never closes its side must not keep the connection.
+            (Poll::Pending, Poll::Ready(End::Closed)) => {
+                let linger = linger.get_or_insert_with(|| Box::pin(sleep(limits::LINGER)));
+                linger.as_mut().poll(cx).map(|()| End::Closed)
+            }
             _ => Poll::Pending,
         }
     })

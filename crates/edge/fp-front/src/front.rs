@@ -206,6 +206,10 @@ fn public(
     let listener = std::net::TcpListener::from(sockets.public.try_clone()?);
     let (is, asked) = (listener.local_addr()?, options.listen);
     if is.ip() != asked.ip() || (asked.port() != 0 && is.port() != asked.port()) {
+        if let Some(notify) = options.notify.as_ref().filter(|_| !taken) {
+            // The address has been changed. The next start binds it.
+            notify.forget_socket()?;
+        }
         let from = if taken { "front that runs" } else { "service manager" };
         return Err(Error::OtherAddress { from, is, asked });
     }

@@ -27,6 +27,10 @@ pub const ALARMS_MAX: usize = 1;
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 pub const KEEPALIVE_PROBES: u32 = 4;
+/// How long a client may keep its side open after the slot has closed the other.
+pub const LINGER: Duration = Duration::from_secs(2);
+/// How long a client may leave data unread. Its slot has given up on it by then.
+pub const UNREAD_MILLIS_MAX: u32 = 120_000;
 /// Bytes that one read takes at most.
 pub const READ_BYTES: usize = 64 << 10;
 /// A read of this many bytes makes a flow a bulk flow, which goes through a pipe; a smaller one

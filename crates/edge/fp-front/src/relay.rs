@@ -241,6 +241,7 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
 /// Accepted sockets inherit these from the listening one.
 pub fn prepare_listener(listener: impl AsFd + Copy) -> io::Result<()> {
     sockopt::set_tcp_nodelay(listener, true)?;
+    sockopt::set_tcp_user_timeout(listener, limits::UNREAD_MILLIS_MAX)?;
     keep_alive(listener)
 }
 

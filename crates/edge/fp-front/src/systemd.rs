@@ -86,6 +86,11 @@ impl Notify {
         self.send(&format!("MAINPID={}\nREADY=1\n", getpid().as_raw_nonzero()), None)
     }
 
+    /// Removes the public socket from the store.
+    pub(crate) fn forget_socket(&self) -> io::Result<()> {
+        self.send(&format!("FDSTOREREMOVE=1\nFDNAME={FD_NAME}\n"), None)
+    }
+
     fn send(&self, text: &str, fd: Option<&OwnedFd>) -> io::Result<()> {
         let bytes = self.socket.as_os_str().as_encoded_bytes();
         let address = match bytes.strip_prefix(b"@") {

@@ -116,21 +116,19 @@ pub fn begin(layout: &Layout, request: &Request, front: &Status) -> Result<Journ
             true => {}
         }
     }
-    // After a failover, the second slot is the live one.
-    let second =
-        second_slot(layout, kept.as_ref())?.filter(|slot| Some(slot) != front.live.as_ref());
+    let second = running_standby(layout, kept.as_ref(), front)?;
     let same = kept.as_ref().is_some_and(|kept| kept.program == config.program);
     let mut taken: Vec<SlotName> = old.iter().map(|old| old.slot.clone()).collect();
     let dead = old.as_ref().is_some_and(|old| !old.ran);
     // The second slot is there for the death of the first.
-    let takes_over = second.clone().filter(|_| dead && same);
+    let takes_over = second.clone().filter(|_| dead && same && !request.outage);
     let slot = match &takes_over {
         Some(slot) => slot.clone(),
         None => free_slot(layout, &taken)?,
     };
     taken.push(slot.clone());
     let new = Spec { slot, program: config.program.clone() };
-    let outage = request.outage && old.as_ref().is_some_and(|old| old.ran);
+    let outage = request.outage && old.is_some();
     let mut journal = Journal::new(request.id.clone(), config, old, new, outage);
     journal.cool = second.filter(|_| takes_over.is_none());
     journal.warm = journal.config.standby.then(|| free_slot(layout, &taken)).transpose()?;
@@ -142,9 +140,12 @@ pub fn begin(layout: &Layout, request: &Request, front: &Status) -> Result<Journ
     Ok(journal)
 }
 
-/// The slot that was kept ready, if it runs.
-fn second_slot(layout: &Layout, kept: Option<&Config>) -> Result<Option<SlotName>, Refused> {
-    let Some(slot) = kept.and_then(|kept| kept.warm.clone()) else { return Ok(None) };
+fn running_standby(
+    layout: &Layout,
+    kept: Option<&Config>,
+    front: &Status,
+) -> Result<Option<SlotName>, Refused> {
+    let Some(slot) = kept.and_then(|kept| kept.standby_slot(front)) else { return Ok(None) };
     let runs = Process::new(&layout.slot(&slot), Role::Server).runs()?;
     Ok(runs.then_some(slot))
 }

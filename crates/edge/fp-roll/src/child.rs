@@ -16,6 +16,11 @@ pub struct Output {
 
 /// Runs a command; one that takes longer is killed.
 pub fn run(command: &mut Command, at_most: Duration) -> io::Result<Output> {
+    run_until(command, || at_most)
+}
+
+/// The same with a limit that may change while the command runs.
+pub fn run_until(command: &mut Command, limit: impl Fn() -> Duration) -> io::Result<Output> {
     let streams = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = streams.spawn()?;
     let stdout = child.stdout.take().map(reading);
@@ -25,6 +30,7 @@ pub fn run(command: &mut Command, at_most: Duration) -> io::Result<Output> {
         if let Some(status) = child.try_wait()? {
             break status;
         }
+        let at_most = limit();
         if began.elapsed() > at_most {
             child.kill()?;
             child.wait()?;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use fp_base::url;
+use fp_front::control::Status;
 use fp_front::{Kind, SlotName};
 
 use crate::files::{self, Error};
@@ -29,7 +30,7 @@ pub struct Config {
     /// A second slot is kept ready.
     #[serde(default)]
     pub standby: bool,
-    /// The slot that is.
+    /// The slot that was started as the standby.
     #[serde(default)]
     pub warm: Option<SlotName>,
 }
@@ -72,6 +73,11 @@ pub enum Unusable {
 }
 
 impl Config {
+    /// The standby's slot. A failover or a flip by hand swaps it with the live one.
+    pub fn standby_slot(&self, front: &Status) -> Option<SlotName> {
+        if self.warm == front.live { front.standby.clone() } else { self.warm.clone() }
+    }
+
     /// The store as a command line may show it, and its password.
     pub fn store_and_password(&self) -> Result<(String, Option<String>), Error> {
         let (store, password) = split_password(&self.store);

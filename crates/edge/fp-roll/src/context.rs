@@ -1,5 +1,6 @@
 //! What a roll and the supervisor work with.
 
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -21,14 +22,14 @@ pub struct Settings {
     pub probe_timeout: Option<Duration>,
     /// The end of the old process is waited for.
     pub wait: bool,
-    /// This process is the supervisor, so it starts slots itself.
-    pub is_supervisor: bool,
 }
 
 /// A state directory, its front, and where progress is reported.
 pub struct Context {
     pub layout: Layout,
     pub events: Events,
+    /// Another process is the supervisor, and starts the slots.
+    pub(crate) is_supervised: bool,
     pub(crate) settings: Settings,
     pub(crate) front: Front,
     pub(crate) runtime: Runtime,
@@ -39,11 +40,21 @@ impl Context {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         Ok(Self {
             layout: Layout::new(folder),
+            is_supervised: false,
             events,
             settings,
             front: Front::new(folder),
             runtime,
         })
+    }
+
+    /// From now on, starts slots through the supervisor if one runs. A roll keeps to this choice, so
+    /// that it starts nothing behind the back of a service that is being stopped.
+    pub fn find_supervisor(&mut self) {
+        self.is_supervised = UnixStream::connect(self.layout.supervisor_socket()).is_ok();
+        if !self.is_supervised && self.layout.supervisor_lock().exists() {
+            self.events.warning("the supervisor does not run: starting slots without it");
+        }
     }
 
     /// Like [`Context::status`], but waits briefly for a front that was started just before.

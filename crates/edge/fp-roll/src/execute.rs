@@ -12,7 +12,7 @@ use fp_front::SlotName;
 
 use crate::context::Context;
 use crate::error::{Error, told};
-use crate::journal::{End, Journal};
+use crate::journal::{End, Journal, Old};
 use crate::plan::{State, Step, plan};
 use crate::process::Role;
 use crate::slots::Slots;
@@ -45,50 +45,54 @@ impl<'a> Execution<'a> {
         Self { cx, slots: Slots { cx, config: journal.config.clone() }, journal }
     }
 
-    /// Until the roll is finished, one way or the other.
+    /// Runs until the roll is finished, one way or the other.
     pub fn run(mut self) -> Outcome {
-        let mut has_started_old = false;
+        let mut has_restarted = false;
         loop {
-            let step = match self.note().and_then(|()| self.state()) {
+            let step = match self.state() {
                 Ok(state) => plan(&state),
                 Err(error) => return Outcome::Hand { reason: told(&error) },
             };
-            let name = step.name();
-            if step == Step::StartOld && std::mem::replace(&mut has_started_old, true) {
-                let reason = format!("{name}: the old slot keeps ending; see its server.log");
-                return Outcome::Hand { reason };
-            }
-            self.cx.events.step(name, &self.describe(&step));
-            let backward = self.journal.failure.clone();
-            match (self.act(&step), backward) {
-                (Ok(()), _) => {}
-                (Err(error), None) if step.is_afterwards(&self.journal) => {
-                    let reason = format!("{name}: {}; the new slot serves", told(&error));
-                    return Outcome::Hand { reason };
-                }
-                (Err(error), None) => {
-                    self.journal.failure = Some(format!("{name}: {}", told(&error)))
-                }
-                (Err(error), Some(failure)) => {
-                    let reason = format!(
-                        "{name}: {}; the roll goes back because of {failure}",
-                        told(&error)
-                    );
-                    return Outcome::Hand { reason };
-                }
-            }
-            match step {
-                Step::Finish if self.journal.failure.is_none() => {
-                    return Outcome::Done { slot: self.journal.new.slot };
-                }
-                Step::FinishBack => {
+            self.cx.events.step(step.name(), &self.describe(&step));
+            let restarts = matches!(step, Step::StartOld | Step::Restart);
+            let acted = match restarts && std::mem::replace(&mut has_restarted, true) {
+                true => Err(Error::Failed("the slot keeps ending; see its server.log".into())),
+                false => self.act(&step),
+            };
+            match (acted, &step) {
+                (Ok(()), Step::Finish) => return Outcome::Done { slot: self.journal.new.slot },
+                (Ok(()), Step::FinishBack) => {
                     return Outcome::RolledBack {
                         reason: self.journal.failure.unwrap_or_default(),
                     };
                 }
-                _ => {}
+                (Ok(()), _) => {}
+                (Err(error), _) => {
+                    let reason = format!("{}: {}", step.name(), told(&error));
+                    if self.journal.failure.is_some() || step.is_afterwards(&self.journal) {
+                        return self.give_up(&step, reason);
+                    }
+                    self.journal.failure = Some(reason);
+                }
             }
         }
+    }
+
+    /// If no slot starts, the journal is closed, so that the next roll can try another program.
+    fn give_up(mut self, step: &Step, mut reason: String) -> Outcome {
+        let is_new_down = self.slots.check_runs(&self.journal.new.slot).is_err();
+        let closed = match step {
+            Step::Restart => self.finish(),
+            Step::StartOld | Step::ReadyOld if is_new_down => self.finish_back(),
+            _ => Ok(()),
+        };
+        if let Err(error) = closed {
+            self.cx.events.warning(&told(&error));
+        }
+        if let Some(failure) = &self.journal.failure {
+            reason += &format!("; the roll goes back because of {failure}");
+        }
+        Outcome::Hand { reason }
     }
 
     /// Writes down what has been done.
@@ -96,40 +100,50 @@ impl<'a> Execution<'a> {
         Ok(self.journal.write(&self.cx.layout.journal())?)
     }
 
+    /// Observes the slots, and writes the journal with what has happened to them.
     fn state(&mut self) -> Result<State, Error> {
+        self.note()?;
+        if let Some(old) = self.journal.old.clone()
+            && !self.slots.process(&old.slot, Role::Server).runs()?
+        {
+            self.handle_dead_old(old)?;
+            self.note()?;
+        }
         let old = self.journal.old.as_ref().map(|old| self.slots.process(&old.slot, Role::Server));
         let old_runs = old.map_or(Ok(false), |old| old.runs())?;
-        let live = self.cx.status()?.live;
-        let journal = &self.journal;
-        let is_needed = !journal.outage
-            && journal.failure.is_none()
+        let (front, new) = (self.cx.status()?, &self.journal.new.slot);
+        let mut new_runs = self.slots.process(new, Role::Server).runs()?;
+        if self.journal.is_committed(front.live.as_ref()) {
+            new_runs = front.live.as_ref() == Some(new) && self.slots.is_registered(new, &front)?;
+            if let Some(failure) = self.journal.failure.take() {
+                self.cx.events.warning(&format!("it is too late to go back ({failure})"));
+            }
+        }
+        Ok(State { journal: self.journal.clone(), live: front.live, old_runs, new_runs })
+    }
+
+    fn handle_dead_old(&mut self, mut old: Old) -> Result<(), Error> {
+        let (front, journal) = (self.cx.status()?, &mut self.journal);
+        let should_serve = !journal.outage
             && journal.done.end.is_none()
-            && live.as_ref() != Some(&journal.new.slot);
-        let died = self.journal.old.as_mut().filter(|old| is_needed && old.ran && !old_runs);
-        if let Some(old) = died {
+            && front.live.as_ref() != Some(&journal.new.slot);
+        if let Some(standby) = journal.cool.clone().filter(|_| should_serve)
+            && self.slots.is_registered(&standby, &front)?
+        {
+            self.cx.events.warning(&format!("slot {} has died: its standby takes over", old.slot));
+            self.cx.runtime.block_on(self.cx.front.flip(&standby))?;
+            (old.slot, old.ran, journal.cool) = (standby, true, None);
+        } else if journal.failure.is_some() {
+            // It is restarted like one that this roll has shut down.
+            let done = &mut journal.done;
+            (done.end, done.again, done.returned) = (Some(End::Told), None, false);
+        } else if should_serve && std::mem::take(&mut old.ran) {
             self.cx
                 .events
                 .warning(&format!("slot {} has died: clients do not wait for it", old.slot));
-            old.ran = false;
         }
-        if !old_runs && self.journal.failure.is_some() {
-            self.plan_restart_of_old();
-        }
-        if self.journal.is_committed(live.as_ref())
-            && let Some(failure) = self.journal.failure.take()
-        {
-            self.cx.events.warning(&format!(
-                "cannot go back ({failure}): restoring the backup would lose what clients have written"
-            ));
-        }
-        let new_runs = self.slots.process(&self.journal.new.slot, Role::Server).runs()?;
-        Ok(State { journal: self.journal.clone(), live, old_runs, new_runs })
-    }
-
-    /// The roll goes back to a slot that has died, for example in a reboot.
-    fn plan_restart_of_old(&mut self) {
-        let done = &mut self.journal.done;
-        (done.end, done.again, done.returned) = (Some(End::Told), None, false);
+        journal.old = Some(old);
+        Ok(())
     }
 
     fn act(&mut self, step: &Step) -> Result<(), Error> {

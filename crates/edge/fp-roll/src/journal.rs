@@ -46,8 +46,7 @@ pub struct Spec {
 pub struct Old {
     pub slot: SlotName,
     pub program: Program,
-    /// It ran then, and has not died since. One that does not run is nothing to wait for and
-    /// nothing to go back to.
+    /// It ran then, and has not died since.
     pub ran: bool,
 }
 
@@ -74,6 +73,9 @@ pub struct Done {
     /// Who has led since.
     pub successor: Option<String>,
     pub confirmed: bool,
+    /// The roll only goes forward from here.
+    #[serde(default)]
+    pub committed: bool,
     pub cooled: bool,
     /// Whether the second slot is ready; it is not what the roll is about.
     pub warmed: Option<bool>,
@@ -97,6 +99,7 @@ pub struct Done {
 pub enum End {
     /// It is about to be told; whether it has been is not known.
     Meant,
+    /// It has been told, or it has died and the roll goes back to it.
     Told,
 }
 
@@ -116,9 +119,11 @@ impl Journal {
         self.old.as_ref().is_some_and(|old| !old.ran)
     }
 
-    /// Whether clients may have written after an outage, so that the backup must not be restored.
+    /// Whether there is no way back. After an outage, restoring the backup would lose what clients
+    /// have written since the flip. After the first flip of all, there is no slot to go back to.
     pub fn is_committed(&self, live: Option<&SlotName>) -> bool {
-        self.outage && self.done.probed && live != self.old.as_ref().map(|old| &old.slot)
+        let has_flipped = self.done.probed && live != self.old.as_ref().map(|old| &old.slot);
+        self.done.committed || (has_flipped && (self.outage || self.old.is_none()))
     }
 
     pub fn read(path: &Path) -> Result<Option<Self>, Error> {

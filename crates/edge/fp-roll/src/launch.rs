@@ -3,10 +3,12 @@
 //! A child of the supervisor gets the service's control group, limits and sandbox, and outlives the
 //! login session of whoever ran `ferroplane roll`. The protocol is one JSON value each way.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::time::Instant;
 
 use fp_front::SlotName;
 use serde::de::DeserializeOwned;
@@ -24,7 +26,7 @@ pub struct Launch {
     pub role: Role,
     pub program: PathBuf,
     pub argv: Vec<String>,
-    pub password: Option<String>,
+    pub env: BTreeMap<String, String>,
 }
 
 type Reply = Result<(), String>;
@@ -32,23 +34,28 @@ type Reply = Result<(), String>;
 impl Launch {
     /// Returns when the process holds its slot.
     pub fn run(&self, cx: &Context) -> Result<(), Error> {
-        let socket = cx.layout.supervisor_socket();
-        if cx.settings.is_supervisor || !socket.exists() {
+        if !cx.is_supervised {
             return self.spawn(cx);
         }
-        let reply = UnixStream::connect(socket).and_then(|stream| {
-            send(&stream, self)?;
-            stream.set_read_timeout(Some(2 * limits::SPAWN_TIMEOUT))?;
-            receive::<Reply>(&stream)
-        });
-        match reply {
-            Ok(reply) => reply.map_err(Error::Failed),
-            Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
-                cx.events.warning("the supervisor does not run: starting the slot without it");
-                self.spawn(cx)
+        let began = Instant::now();
+        loop {
+            match self.ask_supervisor(cx) {
+                Ok(reply) => return reply.map_err(Error::Failed),
+                Err(_) if began.elapsed() < limits::SUPERVISOR_TIMEOUT => {
+                    std::thread::sleep(limits::POLL)
+                }
+                Err(error) => {
+                    return Err(Error::Failed(format!("the supervisor does not answer: {error}")));
+                }
             }
-            Err(error) => Err(Error::Failed(format!("the supervisor does not answer: {error}"))),
         }
+    }
+
+    fn ask_supervisor(&self, cx: &Context) -> io::Result<Reply> {
+        let stream = UnixStream::connect(cx.layout.supervisor_socket())?;
+        send(&stream, self)?;
+        stream.set_read_timeout(Some(2 * limits::SPAWN_TIMEOUT))?;
+        receive(&stream)
     }
 
     fn spawn(&self, cx: &Context) -> Result<(), Error> {
@@ -56,12 +63,7 @@ impl Launch {
         // The request of a roll that was killed may have been served in the meantime.
         if !process.runs()? {
             // The file at our own path may have been replaced or removed since we started.
-            process.start(
-                "/proc/self/exe".as_ref(),
-                &self.program,
-                &self.argv,
-                self.password.as_deref(),
-            )?;
+            process.start("/proc/self/exe".as_ref(), &self.program, &self.argv, &self.env)?;
         }
         Ok(())
     }
@@ -70,8 +72,12 @@ impl Launch {
 /// Serves one request to the supervisor.
 pub fn serve(cx: &Context, stream: &UnixStream) -> io::Result<()> {
     stream.set_nonblocking(false)?;
-    stream.set_read_timeout(Some(limits::READYZ_TIMEOUT))?;
-    let launch: Launch = receive(stream)?;
+    stream.set_read_timeout(Some(limits::SUPERVISOR_TIMEOUT))?;
+    let launch: Launch = match receive(stream) {
+        // A roll has only checked that we run.
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+        launch => launch?,
+    };
     let (slot, program) = (&launch.slot, launch.program.display());
     cx.events.step("start", &format!("start slot {slot} for a roll: {program}"));
     let reply: Reply = launch.spawn(cx).map_err(|error| told(&error));

@@ -10,7 +10,7 @@ pub const ANSWER_BYTES_MAX: u64 = 4 << 20;
 pub const OUTPUT_BYTES_MAX: u64 = 16 << 20;
 /// Bytes at the end of a log in which the reason of a slot's end is looked for.
 pub const LOG_TAIL_BYTES: u64 = 16 << 10;
-/// A log that is longer is begun anew when the slot starts; one older log is kept.
+/// A log that is longer is rotated by the supervisor, or when the slot starts; one older log is kept.
 pub const LOG_BYTES_MAX: u64 = 64 << 20;
 /// Slots that a roll uses; one that still ends is left alone.
 pub const SLOT_NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
@@ -75,5 +75,11 @@ pub const SUPERVISE_EVERY: Duration = Duration::from_millis(250);
 /// The supervisor's pause after a repair that failed or did not last. It doubles up to the maximum.
 pub const BACKOFF_FIRST: Duration = Duration::from_millis(250);
 pub const BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// How long slots may take to end when the supervisor stops.
-pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long slots may take to end when the supervisor stops. Idle connections would keep them longer.
+pub const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// A repair that is needed again within this time did not last.
+pub const STABLE: Duration = Duration::from_millis(600);
+/// How long a backup goes on after the live slot has died.
+pub const UNSERVED_BACKUP_MAX: Duration = Duration::from_millis(500);
+/// How long a roll waits for a supervisor that restarts, and the supervisor for a request.
+pub const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(2);

@@ -32,6 +32,7 @@ pub struct State {
     pub live: Option<SlotName>,
     /// Whether a process holds the slot.
     pub old_runs: bool,
+    /// Once the roll is committed, the front must also send connections to this process.
     pub new_runs: bool,
 }
 
@@ -163,7 +164,7 @@ fn with_outage(state: &State) -> Step {
 fn back(state: &State) -> Step {
     let done = &state.journal.done;
     let stop_new = || if state.new_runs { Step::StopNew } else { Step::FinishBack };
-    if state.journal.running_old().is_none() {
+    if state.journal.old.is_none() {
         return stop_new();
     }
     let told = done.end.is_some();
@@ -257,8 +258,6 @@ impl Step {
         match self {
             Self::Finish | Self::Warm | Self::Restart => true,
             Self::Retire => !journal.outage,
-            // There is nothing to go back to, and it serves.
-            Self::Probe => journal.replaces_dead(),
             _ => false,
         }
     }

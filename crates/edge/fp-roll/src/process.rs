@@ -5,6 +5,7 @@
 //! whether a slot runs is known without trusting a pid, and a roll that was cut off between the
 //! start and its note finds what it has started.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::fs::OpenOptionsExt;
@@ -30,6 +31,9 @@ pub const COMMAND: &str = "slot-exec";
 
 /// The variable with the password of a PostgreSQL store, as in libpq.
 pub const STORE_PASSWORD: &str = "PGPASSWORD";
+/// The variable that keeps a slot's limit on connections below its front's: only the slot can tell
+/// whose connections to close. Versions that do not know it ignore it, unlike a flag.
+pub const MAX_CONNECTIONS: &str = "FERROPLANE_MAX_CONNECTIONS";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -125,7 +129,7 @@ impl Process {
         exec: &Path,
         program: &Path,
         argv: &[String],
-        password: Option<&str>,
+        env: &BTreeMap<String, String>,
     ) -> Result<(), Error> {
         files::make_folder(&self.folder)?;
         files::remove(&self.file("json"))?;
@@ -133,9 +137,7 @@ impl Process {
         let mut command = Command::new(exec);
         command.arg(COMMAND).arg(&self.folder).arg(self.role.name()).arg("--").arg(program);
         command.args(argv).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        if let Some(password) = password {
-            command.env(STORE_PASSWORD, password);
-        }
+        command.envs(env);
         let failed = |source| Error::Run { program: program.to_owned(), source };
         let mut child = command.current_dir("/").spawn().map_err(failed)?;
         let deadline = Instant::now() + limits::SPAWN_TIMEOUT;
@@ -152,10 +154,13 @@ impl Process {
         }
     }
 
-    fn rotate_log(&self) -> Result<(), Error> {
+    /// Copies and truncates a long log, because the process may have it open.
+    pub fn rotate_log(&self) -> Result<(), Error> {
         let log = self.log();
         if std::fs::metadata(&log).is_ok_and(|m| m.len() > limits::LOG_BYTES_MAX) {
-            let moved = std::fs::rename(&log, self.file("log.old"));
+            let moved = std::fs::copy(&log, self.file("log.old"));
+            // On a full disk the copy fails, and truncating matters most.
+            let moved = File::create(&log).and(moved);
             moved.map_err(|source| files::Error::Write { path: log, source })?;
         }
         Ok(())

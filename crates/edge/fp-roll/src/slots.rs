@@ -1,10 +1,11 @@
 //! What rolls and the supervisor both do to slots: start and stop them, and register them with the
 //! front.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
-use fp_front::control::SlotFacts;
+use fp_front::control::{SlotFacts, Status};
 use fp_front::{Kind, SlotName};
 use serde_json::json;
 
@@ -14,7 +15,7 @@ use crate::error::{Error, told};
 use crate::launch::Launch;
 use crate::layout;
 use crate::probe::Prober;
-use crate::process::{Process, Role};
+use crate::process::{MAX_CONNECTIONS, Process, Role, STORE_PASSWORD};
 use crate::{argv, files, limits, material, ports};
 
 /// The slots of one state directory.
@@ -97,7 +98,14 @@ impl Slots<'_> {
         let _ = std::fs::rename(folder.identity(), folder.previous_identity());
         let argv = argv::server(program, &folder.root(), &store, &self.config.public_url)?;
         let (slot, program) = (slot.clone(), program.binary.clone());
-        Launch { slot, role: Role::Server, program, argv, password }.run(self.cx)
+        Launch { slot, role: Role::Server, program, argv, env: self.env(password)? }.run(self.cx)
+    }
+
+    fn env(&self, password: Option<String>) -> Result<BTreeMap<String, String>, Error> {
+        let of_front = self.cx.status()?.connections.limit;
+        let connections = (MAX_CONNECTIONS.to_owned(), (of_front - of_front / 10).to_string());
+        let password = password.map(|password| (STORE_PASSWORD.to_owned(), password));
+        Ok(password.into_iter().chain([connections]).collect())
     }
 
     /// The endpoint that a Go kcp gets; it runs before it, and of its own.
@@ -110,7 +118,8 @@ impl Slots<'_> {
             let (store, password) = self.config.store_and_password()?;
             let argv = argv::store_endpoint(&store, &self.cx.layout.slot(slot).store_socket());
             let (slot, program) = (slot.clone(), self.cx.settings.exec.clone());
-            Launch { slot, role: Role::Store, program, argv, password }.run(self.cx)?;
+            Launch { slot, role: Role::Store, program, argv, env: self.env(password)? }
+                .run(self.cx)?;
         }
         let began = Instant::now();
         loop {
@@ -132,12 +141,24 @@ impl Slots<'_> {
         program: &Program,
         step: &str,
     ) -> Result<SocketAddr, Error> {
+        self.ready_beside(None, slot, program, step)
+    }
+
+    /// The same, but gives up if the `live` slot dies, because replacing that is more urgent.
+    fn ready_beside(
+        &self,
+        live: Option<&SlotName>,
+        slot: &SlotName,
+        program: &Program,
+        step: &str,
+    ) -> Result<SocketAddr, Error> {
         let folder = self.cx.layout.slot(slot);
         let (began, mut told_at) = (Instant::now(), Instant::now());
         let mut last = "it does not listen".to_owned();
         loop {
             let waited = began.elapsed();
             let pid = self.check_runs(slot)?;
+            live.map(|live| self.check_runs(live)).transpose()?;
             if let Some(address) = ports::address(&folder, program.kind, pid)? {
                 match self.prober(slot, address).and_then(|p| Ok(p.readyz()?)) {
                     Ok(()) => {
@@ -192,7 +213,7 @@ impl Slots<'_> {
             material::copy_into(layout, Some(&layout.slot(live)), &layout.slot(slot))?;
         }
         self.start(slot, program)?;
-        let address = self.ready(slot, program, "warm")?;
+        let address = self.ready_beside(Some(live), slot, program, "warm")?;
         self.tell_front(slot, address, program)?;
         if !self.cx.runtime.block_on(self.cx.front.standby(slot))?.fail_over {
             self.cx.events.warning(
@@ -200,6 +221,13 @@ impl Slots<'_> {
             );
         }
         Ok(())
+    }
+
+    /// Whether a slot runs, and the front has the address of this very process.
+    pub fn is_registered(&self, slot: &SlotName, front: &Status) -> Result<bool, Error> {
+        let running = self.process(slot, Role::Server).invocation_id()?;
+        Ok(running.is_some()
+            && front.slots.get(slot).is_some_and(|known| known.invocation_id == running))
     }
 
     /// Stops a slot's server, and then its store endpoint.
@@ -211,7 +239,15 @@ impl Slots<'_> {
     /// Deletes the controllers' Lease if its holder is a slot process that has died, so that another
     /// server leads at once. If this fails, the Lease still expires.
     pub fn release_dead_lease(&self, prober: &Prober) {
-        let Ok(Some(lease)) = prober.lease() else { return };
+        if let Err(error) = self.try_release(prober).or_else(|_| self.try_release(prober)) {
+            self.cx
+                .events
+                .warning(&format!("check for the lease of a dead slot: {}", told(&error)));
+        }
+    }
+
+    fn try_release(&self, prober: &Prober) -> Result<(), Error> {
+        let Some(lease) = prober.lease()? else { return Ok(()) };
         let names_holder = |file: std::path::PathBuf| {
             files::read(&file)
                 .ok()
@@ -223,11 +259,10 @@ impl Slots<'_> {
             let is_dead = self.process(&slot, Role::Server).runs().is_ok_and(|runs| !runs);
             names_holder(folder.previous_identity()) || (is_dead && names_holder(folder.identity()))
         };
-        if layout::slot_names().any(held_it)
-            && let Err(error) = prober.delete_lease(&lease)
-        {
-            self.cx.events.warning(&format!("release the lease of a dead slot: {}", told(&error)));
+        if layout::slot_names().any(held_it) {
+            prober.delete_lease(&lease)?;
         }
+        Ok(())
     }
 
     /// Writes the live slot's kubeconfig to a path that no roll changes.

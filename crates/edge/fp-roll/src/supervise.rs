@@ -3,19 +3,20 @@
 //! It has one thread and no state of its own, so it can be killed and restarted at any time. It
 //! repairs nothing while a roll runs, because a roll handles the death of its slots itself.
 
+mod backoff;
 mod plan;
 mod repair;
 
 use std::fs::Permissions;
 use std::io;
 use std::os::unix::fs::PermissionsExt;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rustix::process::{Signal, WaitOptions, geteuid, wait};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{self, SignalKind};
 
-use self::plan::Repair;
+use self::repair::Repairs;
 use crate::context::Context;
 use crate::error::{Error, told};
 use crate::process::{Process, Role};
@@ -40,16 +41,11 @@ pub fn run(cx: &Context) -> Result<Ended, Error> {
     let mut inputs =
         inputs.map_err(|e| Error::Failed(format!("listen on {}: {e}", socket.display())))?;
     cx.events.step("supervise", &format!("supervising {}", cx.layout.folder().display()));
-    // A standby that keeps failing must not delay the restart of the live slot.
-    let (mut of_live, mut of_standby) = (Backoff::default(), Backoff::default());
-    let mut may_try = |repair: &Repair| match repair {
-        Repair::StartStandby(_) => of_standby.try_now(),
-        Repair::MakeLive(_) | Repair::ResumeRoll => of_live.try_now(),
-    };
+    let mut repairs = Repairs::default();
     let mut reported = None;
     loop {
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
-        let problem = repair::run(cx, &mut may_try).err().map(|error| told(&error));
+        let problem = repairs.run(cx).err().map(|error| told(&error));
         if let Some(problem) = problem.as_ref().filter(|_| problem != reported) {
             cx.events.warning(problem);
         }
@@ -125,29 +121,5 @@ impl Inputs {
             _ = self.child.recv() => Input::Check,
             () = tokio::time::sleep(limits::SUPERVISE_EVERY) => Input::Check,
         }
-    }
-}
-
-/// Spaces out restarts that follow each other closely, so that a crash loop costs little.
-#[derive(Default)]
-struct Backoff {
-    last: Option<Instant>,
-    pause: Duration,
-}
-
-impl Backoff {
-    /// Whether a restart may begin now. If so, it is counted.
-    fn try_now(&mut self) -> bool {
-        let waited = self.last.map_or(Duration::MAX, |last| last.elapsed());
-        if waited < self.pause {
-            return false;
-        }
-        // Only a restart that had to wait, or nearly so, is part of a loop.
-        self.pause = match waited < self.pause + 2 * limits::SUPERVISE_EVERY {
-            true => (2 * self.pause).clamp(limits::BACKOFF_FIRST, limits::BACKOFF_MAX),
-            false => Duration::ZERO,
-        };
-        self.last = Some(Instant::now());
-        true
     }
 }

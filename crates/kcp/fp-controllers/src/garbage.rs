@@ -3,7 +3,8 @@
 //! (`kubernetes/pkg/controller/garbagecollector`).
 //!
 //! One collector for all clusters. Its index ([`owners`]) holds what names an owner, and nothing
-//! else; a key is the uid of an owner in its cluster.
+//! else; a key is the uid of an owner in its cluster. As in Kubernetes, a cycle of owners is only
+//! broken if the collector itself deletes one of them.
 
 pub mod owners;
 mod plan;
@@ -284,7 +285,7 @@ impl Collector {
     fn has_waiting_dependent(&self, kinds: &Kinds<'_>, owner: &Found, uid: &str) -> bool {
         let blocking = self.0.owners.blocking(&owner.entry.key.cluster, uid);
         let mut found = blocking.iter().filter_map(|place| kinds.found(place));
-        found.any(|found| found.entry.deleting && plan::may_wait(&found.entry.json))
+        found.any(|found| found.entry.deleting && waits(&found.entry))
     }
 
     /// Whether an owner exists that neither has owners nor waits for its dependents.

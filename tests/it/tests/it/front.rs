@@ -23,6 +23,7 @@ impl Front {
             .arg("front")
             .arg(format!("--state-directory={}", folder.display()))
             .args(["--listen-address=127.0.0.1:0", "--drain-timeout=1s", "--fail-over"])
+            .arg("--connections=200")
             .stdin(Stdio::null())
             .stderr(Stdio::null())
             .spawn()

@@ -32,7 +32,7 @@ enum Client {
     /// The payload of its first SETTINGS frame so far.
     Introducing(Vec<u8>),
     Python,
-    /// Its first SETTINGS frame is empty.
+    /// Or another client whose first SETTINGS frame is empty, which then only waits a little longer.
     Node,
     Other,
 }

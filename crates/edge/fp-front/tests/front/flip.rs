@@ -97,3 +97,15 @@ async fn a_way_back_ends_a_drain() {
     let refused = rig.control.drain(&name("a"), None).await.expect_err("it is live");
     assert!(matches!(refused, ClientError::Refused(fault) if fault.code == Code::SlotIsLive));
 }
+
+#[tokio::test]
+async fn close_ends_the_connections_of_one_slot_without_a_reset() {
+    let (rig, _a, _b) = Rig::with_echoes().await;
+    let (mut old, _) = rig.greeted().await;
+    rig.control.close(&name("a")).await.expect_err("it is live");
+    rig.flip("b").await;
+    let (mut new, _) = rig.greeted().await;
+    rig.control.close(&name("a")).await.expect("close");
+    assert_eq!(timeout(LONG, old.read(&mut [0])).await.expect("no wait").expect("no reset"), 0);
+    roundtrip(&mut new, 100, 0).await.expect("the live slot's connection stays");
+}

@@ -8,13 +8,17 @@ use super::Execution;
 use crate::config;
 use crate::error::Error;
 use crate::process::STORE_PASSWORD;
-use crate::{child, files, limits};
+use crate::{child, files, layout, limits};
 
 const SUFFIX: &str = "backup";
 
 impl Execution<'_> {
     /// Backs up the store. Before the first slot there may be nothing to back up.
     pub(super) fn backup(&mut self) -> Result<(), Error> {
+        if self.journal.outage {
+            // A slot that an earlier roll left draining could still write.
+            layout::slot_names().try_for_each(|slot| self.slots.stop(&slot))?;
+        }
         let folder = self.cx.layout.backups();
         files::make_folder(&folder)?;
         let nothing =
@@ -48,6 +52,9 @@ impl Execution<'_> {
         let (retries, began) = (is_remote && self.journal.old.is_some(), Instant::now());
         loop {
             match self.store_command("backup", file) {
+                Err(_) if self.is_unserved() => {
+                    return Err(Error::Failed("the live slot has died".into()));
+                }
                 Err(_) if retries && began.elapsed() < limits::TROUBLE_MAX => {
                     std::thread::sleep(limits::PAUSE);
                 }
@@ -56,13 +63,23 @@ impl Execution<'_> {
         }
     }
 
+    /// Whether the live slot has died during this step, so that clients wait for the backup.
+    fn is_unserved(&self) -> bool {
+        let old = self.journal.running_old().filter(|_| !self.journal.outage);
+        self.journal.cool.is_none()
+            && old.is_some_and(|old| self.slots.check_runs(&old.slot).is_err())
+    }
+
     fn store_command(&self, name: &str, file: &Path) -> Result<(), Error> {
         let mut command = Command::new(&self.cx.settings.exec);
         let (store, password) = self.journal.config.store_and_password()?;
         command.args(["store", name, &format!("--endpoint={store}")]).arg(file);
         command.envs(password.map(|password| (STORE_PASSWORD, password)));
         let failed = |reason: &str| Error::Failed(format!("store {name}: {reason}"));
-        let said = child::run(&mut command, limits::BACKUP_TIMEOUT);
+        let said = child::run_until(&mut command, || match self.is_unserved() {
+            true => limits::UNSERVED_BACKUP_MAX,
+            false => limits::BACKUP_TIMEOUT,
+        });
         let said = said.map_err(|e| failed(&e.to_string()))?;
         match said.success {
             true => Ok(()),

@@ -6,7 +6,7 @@ use super::Execution;
 use crate::error::Error;
 use crate::journal::End;
 use crate::process::Role;
-use crate::{files, limits, material};
+use crate::{files, limits, material, program};
 
 impl Execution<'_> {
     fn old(&self) -> Result<crate::journal::Old, Error> {
@@ -38,7 +38,8 @@ impl Execution<'_> {
 
     pub(super) fn start_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        self.slots.start(&old.slot, &old.program)?;
+        // The file at its own path may be the new version.
+        self.slots.start(&old.slot, &program::last_rolled(&self.cx.layout, &old.program))?;
         self.journal.done.restarted = true;
         Ok(())
     }

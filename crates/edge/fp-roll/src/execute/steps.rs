@@ -55,7 +55,9 @@ impl Execution<'_> {
     pub(super) fn restart_new(&mut self) -> Result<(), Error> {
         self.slots.start(&self.journal.new.slot, &self.journal.new.program)?;
         self.ready_new()?;
-        self.flip()
+        self.flip()?;
+        self.slots.release_dead_lease(&self.slots.prober_through_front(&self.journal.new.slot)?);
+        Ok(())
     }
 
     /// Who leads, asked of a slot that the front knows. It may not answer: it is to be replaced.
@@ -217,7 +219,6 @@ impl Execution<'_> {
         loop {
             let is_last = began.elapsed() > limits::LEASE_TIMEOUT;
             self.slots.check_runs(&slot)?;
-            self.slots.release_dead_lease(&prober);
             match prober.lease() {
                 Ok(Some(lease))
                     if !lease.holder.is_empty() && Some(&lease.holder) != before.as_ref() =>
@@ -235,7 +236,7 @@ impl Execution<'_> {
                 Ok(Some(lease)) if keeps && Some(&lease.holder) == before.as_ref() => {
                     prober.delete_lease(&lease)?;
                 }
-                Ok(_) => {}
+                Ok(_) => self.slots.release_dead_lease(&prober),
                 Err(error) if is_last => return Err(error.into()),
                 Err(_) => {}
             }
@@ -296,6 +297,8 @@ impl Execution<'_> {
 
     /// What later rolls begin with is kept, and the journal ends.
     pub(super) fn finish(&mut self) -> Result<(), Error> {
+        self.journal.done.committed = true;
+        self.note()?;
         let slot = self.cx.layout.slot(&self.journal.new.slot);
         material::keep(&self.cx.layout, &slot)?;
         let runs = Process::new(&slot, Role::Server).program(&self.journal.new.program.binary)?;

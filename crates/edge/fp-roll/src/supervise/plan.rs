@@ -7,20 +7,27 @@ use fp_front::SlotName;
 pub struct Seen {
     /// The slot that the front sends connections to.
     pub live: SlotName,
-    /// The slot that the front would fail over to.
-    pub front_standby: Option<SlotName>,
-    /// The slot that was started as the standby. After a failover it is the live one.
     pub standby: Option<SlotName>,
+    /// The front and `roll.json` both name this standby.
+    pub is_standby_recorded: bool,
     pub wants_standby: bool,
     /// Slots whose processes run, and whose current address the front knows.
     pub healthy: Vec<SlotName>,
-    pub has_journal: bool,
+    pub interrupted: Option<Interrupted>,
+}
+
+/// How far a roll had come when it was interrupted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Interrupted {
+    Unconfirmed,
+    /// The new slot has passed all checks.
+    Confirmed,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Repair {
-    /// Finishes or undoes a roll that was interrupted.
-    ResumeRoll,
+    FinishRoll,
+    UndoRoll,
     /// Starts a slot unless it runs, and makes it live.
     MakeLive(SlotName),
     /// Starts the standby in this slot, or in a free one.
@@ -29,21 +36,18 @@ pub enum Repair {
 
 pub fn plan(seen: &Seen) -> Option<Repair> {
     let serves = seen.healthy.contains(&seen.live);
-    if seen.has_journal {
+    match seen.interrupted {
+        Some(Interrupted::Confirmed) => return Some(Repair::FinishRoll),
         // While clients are served, the operator chooses between finishing and going back.
-        return (!serves).then_some(Repair::ResumeRoll);
+        Some(Interrupted::Unconfirmed) => return (!serves).then_some(Repair::UndoRoll),
+        None => {}
     }
-    // A flip by hand swaps the two slots.
-    let standby = match &seen.standby {
-        Some(standby) if *standby == seen.live => &seen.front_standby,
-        standby => standby,
-    };
-    let healthy_standby = standby.as_ref().filter(|slot| seen.healthy.contains(slot));
+    let healthy_standby = seen.standby.as_ref().filter(|slot| seen.healthy.contains(slot));
     if !serves {
         return Some(Repair::MakeLive(healthy_standby.unwrap_or(&seen.live).clone()));
     }
-    let is_registered = healthy_standby.is_some() && seen.standby == seen.front_standby;
-    (seen.wants_standby && !is_registered).then(|| Repair::StartStandby(standby.clone()))
+    let is_registered = healthy_standby.is_some() && seen.is_standby_recorded;
+    (seen.wants_standby && !is_registered).then(|| Repair::StartStandby(seen.standby.clone()))
 }
 
 #[cfg(test)]
@@ -55,25 +59,26 @@ mod tests {
     #[test]
     fn repairs() {
         let mut out = String::new();
-        // Slot a is live. Then: the standby, the front's standby, and the healthy slots.
-        for (what, standby, front_standby, healthy) in [
-            ("all is well", "b", "b", "a b"),
-            ("the live slot died", "b", "b", "b"),
-            ("after a reboot", "b", "b", ""),
-            ("the standby died", "b", "b", "a"),
-            ("after a failover", "a", "b", "a"),
-            ("after a flip by hand", "a", "b", "a b"),
-            ("the standby never started", "", "", "a"),
-            ("journal, and a serves", "b", "b", "a"),
-            ("journal, and a died", "b", "b", "b"),
+        // Slot a is live.
+        for (what, standby, is_standby_recorded, healthy, interrupted) in [
+            ("all is well", "b", true, "a b", None),
+            ("the live slot died", "b", true, "b", None),
+            ("after a reboot", "b", true, "", None),
+            ("the standby died", "b", true, "a", None),
+            ("after a failover", "b", false, "a", None),
+            ("after a flip by hand", "b", false, "a b", None),
+            ("the standby never started", "", true, "a", None),
+            ("journal, and a serves", "b", true, "a", Some(Interrupted::Unconfirmed)),
+            ("journal, and a died", "b", true, "b", Some(Interrupted::Unconfirmed)),
+            ("interrupted in retire", "b", true, "a b", Some(Interrupted::Confirmed)),
         ] {
             let seen = Seen {
                 live: "a".parse().expect("a name"),
-                front_standby: front_standby.parse().ok(),
+                is_standby_recorded,
                 standby: standby.parse().ok(),
                 wants_standby: true,
                 healthy: healthy.split(' ').filter_map(|name| name.parse().ok()).collect(),
-                has_journal: what.starts_with("journal"),
+                interrupted,
             };
             out += &format!("{what}: {:?}\n", plan(&seen));
         }
@@ -86,7 +91,8 @@ mod tests {
             after a flip by hand: Some(StartStandby(Some(SlotName("b"))))
             the standby never started: Some(StartStandby(None))
             journal, and a serves: None
-            journal, and a died: Some(ResumeRoll)
+            journal, and a died: Some(UndoRoll)
+            interrupted in retire: Some(FinishRoll)
         "#]]
         .assert_eq(&out);
     }

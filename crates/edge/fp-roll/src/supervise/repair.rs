@@ -1,9 +1,13 @@
 //! Observes the slots, and carries out what [`super::plan`] decides.
 
-use fp_front::control::SlotStatus;
+use std::io::ErrorKind;
+use std::net::TcpStream;
+
+use fp_front::control::Status;
 use fp_front::{Kind, SlotName};
 
-use super::plan::{Repair, Seen, plan};
+use super::backoff::Backoff;
+use super::plan::{Interrupted, Repair, Seen, plan};
 use crate::config::{Config, Program};
 use crate::context::Context;
 use crate::error::Error;
@@ -11,60 +15,118 @@ use crate::execute::{Execution, Outcome};
 use crate::journal::Journal;
 use crate::process::Role;
 use crate::slots::Slots;
-use crate::{begin, lock, program};
+use crate::{begin, limits, lock, program};
 
-/// Carries out the next repair, if one is due. `may_try` applies the backoff.
-pub fn run(cx: &Context, may_try: &mut dyn FnMut(&Repair) -> bool) -> Result<(), Error> {
-    let _locks = match lock::for_repair(&cx.layout) {
-        Err(lock::Error::Busy { .. }) => return Ok(()),
-        locks => locks?,
-    };
-    let journal = Journal::read(&cx.layout.journal())?;
-    let config = Config::read(&cx.layout.config())?;
-    let status = cx.status()?;
-    let (Some(config), Some(live)) = (config, status.live) else {
-        let text = "there is no slot yet: start one with `ferroplane roll --store=...`";
-        return Err(Error::Failed(text.into()));
-    };
-    let slots = Slots { cx, config };
+/// A standby that keeps failing must not delay the restart of the live slot.
+#[derive(Default)]
+pub struct Repairs {
+    of_live: Backoff,
+    of_standby: Backoff,
+}
+
+impl Repairs {
+    /// Carries out the next repair, if one is due.
+    pub fn run(&mut self, cx: &Context) -> Result<(), Error> {
+        let _locks = match lock::for_repair(&cx.layout) {
+            Err(lock::Error::Busy { .. }) => return Ok(()),
+            locks => locks?,
+        };
+        let journal = Journal::read(&cx.layout.journal())?;
+        let config = Config::read(&cx.layout.config())?;
+        let config = config.or(journal.as_ref().map(|journal| journal.config.clone()));
+        let front = cx.wait_for_front()?;
+        let (Some(config), Some(live)) = (config, &front.live) else {
+            let text = "there is no slot yet: start one with `ferroplane roll --store=...`";
+            return Err(Error::Failed(text.into()));
+        };
+        let slots = Slots { cx, config };
+        let program = program::last_rolled(&cx.layout, &slots.config.program);
+        match (plan(&observe(&slots, &front, live, journal.as_ref())?), journal) {
+            (Some(Repair::MakeLive(slot)), _) => {
+                self.of_live.run(|| make_live(&slots, &slot, &program))
+            }
+            (Some(Repair::StartStandby(slot)), _) => {
+                self.of_standby.run(|| start_standby(&slots, slot, live, &program))
+            }
+            (Some(Repair::FinishRoll), Some(mut journal)) => {
+                journal.done.committed = true;
+                self.of_live.run(|| resume(cx, journal))
+            }
+            (Some(Repair::UndoRoll), Some(mut journal)) => {
+                journal
+                    .failure
+                    .get_or_insert("the roll was interrupted, and nothing served".into());
+                self.of_live.run(|| resume(cx, journal))
+            }
+            (None, Some(_)) => {
+                let text =
+                    "a roll was interrupted: finish it with `ferroplane roll`, or add --back";
+                Err(Error::Failed(text.into()))
+            }
+            (_, None) => slots.process(live, Role::Server).rotate_log().map_err(Error::from),
+        }
+    }
+}
+
+fn observe(
+    slots: &Slots<'_>,
+    front: &Status,
+    live: &SlotName,
+    journal: Option<&Journal>,
+) -> Result<Seen, Error> {
+    let standby = slots.config.standby_slot(front);
     let mut healthy = Vec::new();
-    for (slot, known) in &status.slots {
-        if is_healthy(&slots, slot, known)? {
+    for slot in standby.iter().chain([live]) {
+        if slots.is_registered(slot, front)?
+            && !lacks_endpoint(slots, slot, front)?
+            && !refuses(slot, front)
+        {
             healthy.push(slot.clone());
         }
     }
-    let seen = Seen {
-        live,
-        front_standby: status.standby,
-        standby: slots.config.warm.clone(),
+    let interrupted = journal.map(|journal| {
+        let is_confirmed = journal.done.confirmed && journal.failure.is_none();
+        match is_confirmed || journal.is_committed(Some(live)) {
+            true => Interrupted::Confirmed,
+            false => Interrupted::Unconfirmed,
+        }
+    });
+    Ok(Seen {
+        live: live.clone(),
+        standby,
+        is_standby_recorded: slots.config.warm == front.standby,
         wants_standby: slots.config.standby,
         healthy,
-        has_journal: journal.is_some(),
-    };
-    let program = program::last_rolled(&cx.layout, &slots.config.program);
-    match (plan(&seen).filter(|repair| may_try(repair)), journal) {
-        (Some(Repair::ResumeRoll), Some(journal)) => resume(cx, journal),
-        (Some(Repair::MakeLive(slot)), _) => make_live(&slots, &slot, &program),
-        (Some(Repair::StartStandby(slot)), _) => start_standby(&slots, slot, &seen.live, &program),
-        (_, Some(_)) => {
-            let text = "a roll was interrupted: finish it with `ferroplane roll`, or add --back";
-            Err(Error::Failed(text.into()))
-        }
-        (_, None) => Ok(()),
-    }
+        interrupted,
+    })
 }
 
-fn is_healthy(slots: &Slots<'_>, slot: &SlotName, known: &SlotStatus) -> Result<bool, Error> {
-    let needs_endpoint = known.kind == Kind::Kcp && !slots.config.store.starts_with("http");
-    if needs_endpoint && !slots.process(slot, Role::Store).runs()? {
-        return Ok(false);
+fn lacks_endpoint(slots: &Slots<'_>, slot: &SlotName, front: &Status) -> Result<bool, Error> {
+    let is_kcp = front.slots.get(slot).is_some_and(|known| known.kind == Kind::Kcp);
+    Ok(is_kcp
+        && !slots.config.store.starts_with("http")
+        && !slots.process(slot, Role::Store).runs()?)
+}
+
+/// A Go kcp is not asked, because it would log every connection.
+fn refuses(slot: &SlotName, front: &Status) -> bool {
+    let known = front.slots.get(slot).filter(|known| known.kind == Kind::Ferroplane);
+    let error =
+        known.and_then(|known| TcpStream::connect_timeout(&known.address, limits::POLL).err());
+    error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+}
+
+/// After a SIGTERM from someone else, idle connections keep a server in its slot for minutes.
+fn kill_if_draining(slots: &Slots<'_>, slot: &SlotName) -> Result<(), Error> {
+    let front = slots.cx.status()?;
+    if slots.is_registered(slot, &front)? && refuses(slot, &front) {
+        slots.process(slot, Role::Server).kill_after(limits::PAUSE)?;
     }
-    let running = slots.process(slot, Role::Server).invocation_id()?;
-    Ok(running.is_some() && running == known.invocation_id)
+    Ok(())
 }
 
 fn resume(cx: &Context, journal: Journal) -> Result<(), Error> {
-    cx.events.warning("the live slot is down: resuming the roll that was interrupted");
+    cx.events.warning("resuming a roll that was interrupted");
     match Execution::new(cx, journal).run() {
         Outcome::Done { .. } => Ok(()),
         Outcome::RolledBack { reason } | Outcome::Hand { reason } => Err(Error::Failed(reason)),
@@ -73,6 +135,7 @@ fn resume(cx: &Context, journal: Journal) -> Result<(), Error> {
 
 fn make_live(slots: &Slots<'_>, slot: &SlotName, program: &Program) -> Result<(), Error> {
     slots.cx.events.step("restart", &format!("the live slot is down: bring up slot {slot}"));
+    kill_if_draining(slots, slot)?;
     slots.start(slot, program)?;
     let address = slots.ready(slot, program, "restart")?;
     slots.make_live(slot, address, program)?;
@@ -94,5 +157,6 @@ fn start_standby(
     slots.cx.events.step("warm", &format!("start slot {slot} as the standby"));
     // Recorded first, so that the next roll stops it whatever happens here.
     Config { warm: Some(slot.clone()), ..slots.config.clone() }.write(&layout.config())?;
+    kill_if_draining(slots, &slot)?;
     slots.start_standby(&slot, live, program)
 }

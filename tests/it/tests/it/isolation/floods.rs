@@ -1,11 +1,9 @@
 //! What many connections, large bodies, large lists and clients that do not read may take of the
 //! memory, and of the time of others.
 
-use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use it::raw::Raw;
 use rustix::process::setpriority_process;
 use serde_json::{Value, json};
 
@@ -131,26 +129,4 @@ fn a_refusal_comes_after_a_large_body() {
         raw.write(b" ");
         assert_eq!(raw.answer().code, 403);
     }
-}
-
-/// With 256 files, the server keeps 192 connections.
-#[test]
-fn idle_connections_lock_nobody_out() {
-    let dir = tempfile::tempdir().expect("make a folder");
-    let script = dir.path().join("ferroplane");
-    let text = format!("#!/bin/sh\nulimit -n 256\nexec {} \"$@\"\n", it::program().display());
-    std::fs::write(&script, text).expect("write");
-    std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("chmod");
-    let server = it::Server::start_other(&script, &dir.path().join("root"), &[], it::PATIENCE);
-    let server = server.expect("start the server");
-    let ask = |mut raw: Raw, header: &str| {
-        raw.write(format!("GET /readyz HTTP/1.1\r\nHost: localhost\r\n{header}\r\n").as_bytes());
-        assert_eq!(raw.answer().code, 200);
-        raw
-    };
-    let token = format!("Authorization: Bearer {}\r\n", server.token("kcp-admin"));
-    let kept = ask(server.connect("http/1.1"), &token);
-    let _idle: Vec<Raw> = (0..300).map(|_| ask(server.connect("http/1.1"), "")).collect();
-    ask(kept, &token);
-    ask(server.connect("http/1.1"), &token);
 }

@@ -44,9 +44,7 @@ fn a_roll_that_is_killed_at_any_step_is_finished_by_the_next() {
 #[test]
 fn a_first_roll_that_is_killed_is_finished_by_the_next() {
     let rig = Rig::start();
-    let mut child = rig.roll_until(&[&rig.store_flag()], "ready").expect("the step comes");
-    child.kill().expect("kill the roll");
-    child.wait().expect("it ends");
+    rig.interrupt(&[&rig.store_flag()], "ready");
     let (events, code) = rig.roll(&[]);
     assert_eq!(code, 0, "{events:?}");
     assert_eq!(rig.live(), "a");
@@ -58,9 +56,7 @@ fn a_roll_that_was_cut_off_can_go_back() {
     let rig = Rig::with_slot(&[]);
     for step in ["start", "flip", "lease"] {
         let before = rig.live();
-        let mut child = rig.roll_until(&[], step).expect("the step comes");
-        child.kill().expect("kill the roll");
-        child.wait().expect("it ends");
+        rig.interrupt(&[], step);
         let (told, code) = rig.refused(&["--to=/bin/true"]);
         assert_eq!(code, 2, "{told}");
         assert!(told.contains("is not finished"), "{told}");

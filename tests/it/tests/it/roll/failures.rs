@@ -164,7 +164,7 @@ fn kill_at_each_step(which: &str, steps: &[&str]) {
         let new = if old == "a" { "b" } else { "a" };
         let (victim, survivor) = if which == "old" { (&*old, new) } else { (new, &*old) };
         // An open connection keeps the old slot, and so the roll, from ending before the kill.
-        let kept = std::net::TcpStream::connect(rig.address()).expect("connect");
+        let kept = rig.idle_client();
         let mut child = rig.roll_until(&[], step).expect("the step comes");
         rig.kill(victim);
         rig.await_service(&format!("{which} slot killed in {step}"));
@@ -183,7 +183,7 @@ fn a_new_slot_that_dies_is_taken_back() {
 
 #[test]
 fn an_old_slot_that_dies_is_replaced_at_once() {
-    kill_at_each_step("old", &["backup", "ready", "probe", "drain"]);
+    kill_at_each_step("old", &["start", "ready", "probe", "drain"]);
 }
 
 /// An old slot that has not been told to end stays, with its connections and as the leader.
@@ -192,10 +192,8 @@ fn going_back_before_the_signal_keeps_the_old_slot() {
     let rig = Rig::with_slot(&[]);
     let before = rig.pid("a");
     // A client that keeps its connection makes the roll wait before it sends the signal.
-    let kept = std::net::TcpStream::connect(rig.address()).expect("connect");
-    let mut child = rig.roll_until(&[], "drain").expect("the step comes");
-    child.kill().expect("kill the roll");
-    child.wait().expect("it ends");
+    let kept = rig.idle_client();
+    rig.interrupt(&[], "drain");
     let (events, code) = rig.roll(&["--back"]);
     assert_eq!(code, 1, "{events:?}");
     assert_eq!((&*rig.live(), rig.pid("a")), ("a", before), "{events:?}");
@@ -230,4 +228,40 @@ fn a_second_slot_is_kept_ready() {
     let (events, code) = rig.roll(&["--standby=false"]);
     assert_eq!(code, 0, "{events:?}");
     assert!(!rig.runs("b"), "{events:?}");
+}
+
+#[test]
+fn a_failed_roll_restarts_an_old_slot_that_has_died() {
+    let rig = Rig::with_slot(&[]);
+    rig.kill("a");
+    let to = format!("--to={}", rig.variant("exits", "exit 3").display());
+    assert_eq!((rig.roll(&[&to]).1, &*rig.live()), (1, "a"));
+    rig.workspace("after");
+}
+
+#[test]
+fn a_roll_follows_the_standby_after_a_flip_and_after_a_failover() {
+    let rig = Rig::with_slot(&["--standby"]);
+    let running = || ["a", "b", "c", "d"].map(|slot| rig.runs(slot));
+    rig.front.flip("b");
+    rig.roll_ok(&[]);
+    assert_eq!(running(), [false, false, true, true]);
+    let mut child = rig.roll_until(&[], "ready").expect("the step comes");
+    rig.kill("c");
+    assert!(child.wait().expect("it ends").success());
+    assert_eq!(running(), [true, true, false, false]);
+}
+
+/// The front of these tests takes 200 connections.
+#[test]
+fn connections_of_a_stranger_lock_nobody_out() {
+    let rig = Rig::with_slot(&[]);
+    let url = format!("https://{}/readyz", rig.address());
+    let hold = |_| {
+        let agent = it::agent();
+        agent.get(&url).call().expect("an answer").body_mut().read_to_vec().expect("a body");
+        agent
+    };
+    let _held: Vec<_> = (0..230).map(hold).collect();
+    rig.workspace("after");
 }

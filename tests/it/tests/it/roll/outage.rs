@@ -81,18 +81,14 @@ fn a_killed_roll_with_an_outage_loses_no_write() {
     if !rig.is_sqlite() {
         return;
     }
-    let kill_at = |step: &str, flags: &[&str]| {
-        let mut child = rig.roll_until(flags, step).expect("the step comes");
-        child.kill().expect("kill the roll");
-        child.wait().expect("it ends");
-    };
     rig.workspace("before");
-    kill_at("backup", &["--with-outage"]);
+    rig.interrupt(&["--with-outage"], "backup");
     rig.roll_ok(&[]);
-    kill_at("ready", &["--with-outage"]);
+    rig.interrupt(&["--with-outage"], "ready");
     assert_eq!(rig.roll(&["--back"]).1, 1);
     // Once clients have been let in, the backup is no way back.
-    kill_at("warm", &["--with-outage", "--standby"]);
+    let slow = format!("--to={}", rig.variant("slow", "sleep 1").display());
+    rig.interrupt(&["--with-outage", "--standby", &slow], "warm");
     rig.workspace("during");
     rig.kill(&rig.live());
     rig.roll_ok(&["--back"]);

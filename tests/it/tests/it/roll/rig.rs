@@ -201,6 +201,21 @@ impl Rig {
         println!("{after}: service after {:.2?}", began.elapsed());
     }
 
+    /// A client with an idle connection, which keeps the old slot of a roll from ending.
+    pub fn idle_client(&self) -> ureq::Agent {
+        let agent = it::agent();
+        self.request_on(&agent, "shard-admin", ("GET", "/version", &Value::Null))
+            .expect("an answer");
+        agent
+    }
+
+    /// Kills a roll at the beginning of a step.
+    pub fn interrupt(&self, flags: &[&str], step: &str) {
+        let mut child = self.roll_until(flags, step).expect("the step comes");
+        child.kill().expect("kill the roll");
+        child.wait().expect("it ends");
+    }
+
     /// A roll that must succeed.
     pub fn roll_ok(&self, flags: &[&str]) {
         let (events, code) = self.roll(flags);
@@ -293,7 +308,7 @@ impl Rig {
         Pid::from_raw(i32::try_from(record["pid"].as_i64()?).ok()?)
     }
 
-    fn signal(&self, slot: &str, signal: Signal) {
+    pub fn signal(&self, slot: &str, signal: Signal) {
         kill_process(self.pid(slot).expect("it runs"), signal).expect("signal");
     }
 

@@ -93,9 +93,7 @@ fn the_standby_is_replaced_after_each_failover() {
 fn a_reboot_during_a_roll_needs_no_operator() {
     let mut host = Host::install(&[]);
     for step in ["ready", "drain", "confirm"] {
-        let mut child = host.rig.roll_until(&[], step).expect("the step comes");
-        child.kill().expect("kill the roll");
-        child.wait().expect("it ends");
+        host.rig.interrupt(&[], step);
         host.reboot(&format!("reboot in {step}"));
         until("the roll ends", || !host.rig.folder().join("roll-journal.json").exists());
         host.rig.workspace(step);
@@ -110,4 +108,27 @@ fn a_restart_runs_the_program_of_the_last_roll() {
     host.rig.roll_ok(&[&format!("--to={}", installed.display())]);
     std::fs::rename(host.rig.variant("broken", "exit 3"), installed).expect("replace it");
     host.reboot("reboot after a package upgrade");
+}
+
+#[test]
+fn a_roll_that_is_interrupted_while_it_waits_for_the_old_slot_is_finished() {
+    let host = Host::install(&[]);
+    let _kept = host.rig.idle_client();
+    host.rig.interrupt(&[], "retire");
+    until("the roll ends", || !host.rig.folder().join("roll-journal.json").exists());
+    assert_eq!(host.rig.live(), "b");
+}
+
+#[test]
+fn a_new_supervisor_adopts_a_slot_and_restarts_it_after_sigterm() {
+    let mut host = Host::install(&[]);
+    let before = host.rig.pid("a");
+    host.units.clear();
+    host.boot();
+    host.rig.workspace("adopted");
+    assert_eq!(host.rig.pid("a"), before);
+    let _kept = host.rig.idle_client();
+    host.rig.signal("a", Signal::TERM);
+    until("a restart", || host.rig.pid("a") != before);
+    host.rig.await_service("SIGTERM");
 }
