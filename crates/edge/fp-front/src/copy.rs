@@ -11,13 +11,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use rustix::io::ioctl_fionread;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::limits;
+use crate::pause::Activity;
 use crate::pipes::{Pipe, Pipes};
-use crate::traffic::{Side, Traffic};
 
 thread_local! {
     /// What one read takes. It is used within one poll only, so every connection that the thread
@@ -34,30 +35,95 @@ pub enum End {
     Died,
 }
 
-/// Copies until the end. Both sockets are still open then; closing or resetting is the caller's.
+/// Copies until the end, or until the first pause between requests after `close`. Both sockets are
+/// still open then; closing or resetting is the caller's.
 pub async fn both_ways(
     client: &mut TcpStream,
     server: &mut TcpStream,
     pipes: &Arc<Pipes>,
-    traffic: &Traffic,
+    close: impl Future,
 ) -> End {
-    let (mut up, mut down) = (Flow::new(), Flow::new());
-    let mut linger = None;
-    poll_fn(|cx| {
-        let there = up.poll(cx, client, server, pipes, || traffic.record(Side::Client));
-        let back = down.poll(cx, server, client, pipes, || traffic.record(Side::Server));
-        match (there, back) {
-            (Poll::Ready(End::Died), _) | (_, Poll::Ready(End::Died)) => Poll::Ready(End::Died),
-            (Poll::Ready(End::Closed), Poll::Ready(End::Closed)) => Poll::Ready(End::Closed),
-            // A client that never closes its side must not keep the connection.
-            (Poll::Pending, Poll::Ready(End::Closed)) => {
-                let linger = linger.get_or_insert_with(|| Box::pin(sleep(limits::LINGER)));
-                linger.as_mut().poll(cx).map(|()| End::Closed)
+    let (up, down) = (Flow::new(), Flow::new());
+    let mut pair = Pair { client, server, pipes, up, down, server_spoke_last: false };
+    tokio::select! {
+        biased;
+        _ = close => {}
+        end = pair.copy() => return end,
+    }
+    // Boxed, because few connections ever get here.
+    Box::pin(pair.close()).await
+}
+
+struct Pair<'a> {
+    client: &'a mut TcpStream,
+    server: &'a mut TcpStream,
+    pipes: &'a Arc<Pipes>,
+    up: Flow,
+    down: Flow,
+    server_spoke_last: bool,
+}
+
+impl Pair<'_> {
+    async fn copy(&mut self) -> End {
+        let Self { client, server, pipes, up, down, server_spoke_last } = self;
+        let mut linger = None;
+        poll_fn(|cx| {
+            let there = up.poll(cx, client, server, pipes, || *server_spoke_last = false);
+            let back = down.poll(cx, server, client, pipes, || *server_spoke_last = true);
+            match (there, back) {
+                (Poll::Ready(End::Died), _) | (_, Poll::Ready(End::Died)) => Poll::Ready(End::Died),
+                (Poll::Ready(End::Closed), Poll::Ready(End::Closed)) => Poll::Ready(End::Closed),
+                // A client that never closes its side must not keep the connection.
+                (Poll::Pending, Poll::Ready(End::Closed)) => {
+                    let linger = linger.get_or_insert_with(|| Box::pin(sleep(limits::LINGER)));
+                    linger.as_mut().poll(cx).map(|()| End::Closed)
+                }
+                (_, Poll::Pending) => Poll::Pending,
             }
-            _ => Poll::Pending,
+        })
+        .await
+    }
+
+    /// Closes the connection between requests: see [`crate::pause`].
+    async fn close(&mut self) -> End {
+        let began = Instant::now();
+        while !self.hold_until_pause(began).await {
+            if let Ok(end) = timeout(limits::RELEASE, self.copy()).await {
+                return end;
+            }
         }
-    })
-    .await
+        let Self { client, server, pipes, down, .. } = self;
+        // Reads now return what was held back, and then the end. This fails if the server has gone.
+        let _ = rustix::net::shutdown(&**server, rustix::net::Shutdown::Read);
+        let end = poll_fn(|cx| down.poll(cx, server, client, pipes, || {})).await;
+        // Closing with unread bytes sends a reset, which could overtake the responses.
+        let _ = timeout(limits::RELEASE, tokio::io::copy(client, &mut tokio::io::sink())).await;
+        end
+    }
+
+    /// Copies only the client's bytes, and leaves the server's with the kernel. Returns false if they
+    /// have to be released before there is a pause.
+    async fn hold_until_pause(&mut self, began: Instant) -> bool {
+        let Self { client, server, pipes, up, server_spoke_last, .. } = self;
+        let (now, server_spoke_last) = (began.elapsed(), *server_spoke_last);
+        let mut activity = Activity { client_spoke: now, server_spoke: now, server_spoke_last };
+        let mut n_held = 0;
+        while !activity.is_pause(began.elapsed()) {
+            let mut on_read =
+                || (activity.client_spoke, activity.server_spoke_last) = (began.elapsed(), false);
+            let requests = poll_fn(|cx| up.poll(cx, client, server, pipes, &mut on_read));
+            let has_ended = timeout(limits::PAUSE_TICK, requests).await.is_ok();
+            let before =
+                std::mem::replace(&mut n_held, ioctl_fionread(&**server).unwrap_or(u64::MAX));
+            if has_ended || n_held > limits::HELD_BYTES_MAX {
+                return false;
+            }
+            if n_held > before {
+                (activity.server_spoke, activity.server_spoke_last) = (began.elapsed(), true);
+            }
+        }
+        true
+    }
 }
 
 /// One direction.
@@ -98,7 +164,7 @@ impl Flow {
         source: &mut TcpStream,
         sink: &mut TcpStream,
         pipes: &Arc<Pipes>,
-        on_read: impl Fn(),
+        mut on_read: impl FnMut(),
     ) -> Poll<End> {
         loop {
             if matches!(self.stage, Stage::Ended) {

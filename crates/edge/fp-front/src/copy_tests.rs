@@ -24,8 +24,7 @@ async fn pair() -> (TcpStream, TcpStream) {
 async fn check(n_pipes: usize) {
     let ((mut left, mut a), (mut b, mut right)) = (pair().await, pair().await);
     let pipes = Pipes::new(n_pipes);
-    let copying =
-        async { both_ways(&mut a, &mut b, &pipes, &crate::traffic::Traffic::default()).await };
+    let copying = async { both_ways(&mut a, &mut b, &pipes, std::future::pending::<()>()).await };
     let sent: Vec<u8> =
         (0..1_500_000_u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 13) as u8).collect();
     let (mut left_read, mut left_write) = left.split();

@@ -14,13 +14,13 @@ mod folder;
 mod front;
 pub mod limits;
 mod owner;
+mod pause;
 mod pipes;
 mod relay;
 mod slot_file;
 mod slots;
 pub mod systemd;
 mod takeover;
-mod traffic;
 
 pub use folder::socket_path;
 pub use front::{Ended, Error, Front, FrontOptions, Running, read_slots, run};

@@ -31,6 +31,13 @@ pub const KEEPALIVE_PROBES: u32 = 4;
 pub const LINGER: Duration = Duration::from_secs(2);
 /// How long a client may leave data unread. Its slot has given up on it by then.
 pub const UNREAD_MILLIS_MAX: u32 = 120_000;
+/// How often a connection that is to close is checked for a pause.
+pub const PAUSE_TICK: Duration = Duration::from_millis(2);
+/// How much of a slot's bytes is held back meanwhile. More could fill a window, and a server that
+/// cannot send would look like one that has finished.
+pub const HELD_BYTES_MAX: u64 = 48 << 10;
+/// How long a client gets to take what was held back.
+pub const RELEASE: Duration = Duration::from_millis(50);
 /// Bytes that one read takes at most.
 pub const READ_BYTES: usize = 64 << 10;
 /// A read of this many bytes makes a flow a bulk flow, which goes through a pipe; a smaller one

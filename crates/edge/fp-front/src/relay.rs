@@ -16,7 +16,6 @@ use crate::copy::{End, both_ways};
 use crate::limits::{self, Limits};
 use crate::pipes::Pipes;
 use crate::slots::SlotName;
-use crate::traffic::Traffic;
 
 /// What connections share, and what is read of them.
 pub struct Relay {
@@ -121,18 +120,9 @@ impl Relay {
         };
         let mut told = counted.0.reset.subscribe();
         let mut close = counted.0.close.subscribe();
-        let traffic = Traffic::default();
-        let closable = async {
-            // The gauge outlives the connection, so this cannot fail.
-            let _ = close.changed().await;
-            traffic.pause().await;
-        };
         let end = tokio::select! {
-            biased;
+            end = both_ways(&mut client, &mut server, &self.pipes, close.changed()) => end,
             _ = told.changed() => End::Died,
-            // Copy first, so that a pause is judged with all bytes that have arrived.
-            end = both_ways(&mut client, &mut server, &self.pipes, &traffic) => end,
-            () = closable => End::Closed,
         };
         if end == End::Died {
             reset_when_closed(&client);

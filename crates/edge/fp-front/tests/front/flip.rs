@@ -106,6 +106,7 @@ async fn close_ends_the_connections_of_one_slot_without_a_reset() {
     rig.flip("b").await;
     let (mut new, _) = rig.greeted().await;
     rig.control.close(&name("a")).await.expect("close");
+    roundtrip(&mut old, 100, 0).await.expect("what was held back is delivered");
     assert_eq!(timeout(LONG, old.read(&mut [0])).await.expect("no wait").expect("no reset"), 0);
     roundtrip(&mut new, 100, 0).await.expect("the live slot's connection stays");
 }
