@@ -4,7 +4,7 @@
 //! warrant gives nothing: the caller is then anonymous.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use fp_base::ClusterName;
 
@@ -73,11 +73,14 @@ pub fn in_scope(user: &User, cluster: &str) -> bool {
 /// `system:cluster:<name>` for each scope that is in force.
 fn cluster_groups(user: &User) -> Vec<String> {
     let Some((first, rest)) = extra(user, SCOPES).split_first() else { return Vec::new() };
-    first
-        .split(',')
-        .filter(|s| s.starts_with("cluster:") && rest.iter().all(|r| r.split(',').any(|x| x == *s)))
-        .map(|s| format!("system:{s}"))
-        .collect()
+    let mut scopes: Vec<&str> = first.split(',').filter(|s| s.starts_with("cluster:")).collect();
+    scopes.sort_unstable();
+    scopes.dedup();
+    for other in rest {
+        let other: HashSet<&str> = other.split(',').collect();
+        scopes.retain(|scope| other.contains(scope));
+    }
+    scopes.iter().map(|scope| format!("system:{scope}")).collect()
 }
 
 /// Everyone the caller counts as in `cluster`: a role binding that fits one of them applies.

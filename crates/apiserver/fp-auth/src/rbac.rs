@@ -49,6 +49,8 @@ enum Subject {
 struct Binding {
     name: Arc<str>,
     subjects: Box<[Subject]>,
+    /// What it costs to compare the subjects with one user.
+    steps: usize,
     cluster_role: bool,
     role: Box<str>,
 }
@@ -87,8 +89,11 @@ pub struct Rbac {
 /// How many verbs, resources and other strings the result of [`Rbac::rules`] has at most. A role
 /// can have 30,000 rules, and a user any number of roles.
 const RULE_TEXTS_MAX: usize = 100_000;
-/// A role with more rules than this is visited once, however often it is bound.
-const RULES_REPEATED_MAX: usize = 100;
+/// How many subjects, and strings of rules, one visit reads. Bindings after that grant nothing.
+const STEPS_MAX: usize = 1_000_000;
+/// After this many steps, a role is visited once, however often it is bound.
+const STEPS_REPEATED_MAX: usize = 1000;
+const NAME_BYTES_PER_STEP: usize = 32;
 /// Users with more groups than this get a set to look them up in.
 const GROUPS_SEARCHED_MAX: usize = 32;
 
@@ -145,8 +150,12 @@ impl Rbac {
         let namespaced = own.bindings.get(namespace).into_iter().flat_map(|all| all.values());
         let all = own.cluster_bindings.values().map(|binding| (binding, ""));
         let all = all.chain(namespaced.map(|binding| (binding, namespace)));
-        let mut seen = HashSet::new();
+        let (mut seen, mut steps) = (HashSet::new(), 0);
         for (binding, namespace) in all {
+            steps += binding.steps * users.len();
+            if steps > STEPS_MAX {
+                return;
+            }
             let fits = |subject: &Subject| match (subject, &many_groups) {
                 (Subject::Group(name), Some(groups)) => groups.contains(&**name),
                 _ => users.iter().any(|user| applies(subject, user, namespace)),
@@ -159,13 +168,14 @@ impl Rbac {
             } else {
                 own.roles.get(namespace).and_then(|roles| roles.get(&*binding.role))
             };
-            // Visit a long role only once: a tenant can bind it thousands of times.
-            let is_long = |rules: &&RuleList| rules.len() > RULES_REPEATED_MAX;
-            if rules.filter(is_long).is_some_and(|rules| !seen.insert(Arc::as_ptr(rules))) {
+            if steps > STEPS_REPEATED_MAX
+                && rules.is_some_and(|rules| !seen.insert(Arc::as_ptr(rules)))
+            {
                 continue;
             }
             let describe = || describe(binding, namespace);
             for rule in rules.map(|r| r.iter()).into_iter().flatten() {
+                steps += rules::n_texts(rule);
                 if !visit(&describe, rule) {
                     return;
                 }
@@ -257,7 +267,9 @@ fn binding(name: Arc<str>, object: &Object) -> Option<Binding> {
         })
     };
     let subjects = object.get("subjects").and_then(Value::as_array);
+    let steps = |s: &Value| 1 + s["name"].as_str().map_or(0, str::len) / NAME_BYTES_PER_STEP;
     Some(Binding {
+        steps: 1 + subjects.into_iter().flatten().map(steps).sum::<usize>(),
         name,
         subjects: subjects.map(|l| l.iter().filter_map(subject).collect()).unwrap_or_default(),
         cluster_role: text(role, "kind") == "ClusterRole",

@@ -15,6 +15,7 @@ use fp_base::ClusterScope;
 use fp_net::Peer;
 use fp_object::status::{About, Status};
 use fp_verbs::authorize::forbidden;
+use fp_verbs::memory::Memory;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 
@@ -89,11 +90,23 @@ struct Asked {
 /// The user that the request acts as: `caller`, or whom its headers name if `caller` may.
 pub async fn impersonate(
     authorizer: &dyn Authorizer,
+    memory: &Arc<Memory>,
     headers: &HeaderMap,
     caller: Arc<User>,
     scope: Option<&ClusterScope>,
 ) -> Result<Arc<User>, Status> {
     let Some(asked) = asked(headers)? else { return Ok(caller) };
+    // Tenants can make each check long: they write the rules.
+    let share = memory.share(&caller);
+    share.work(Box::pin(act_as(authorizer, asked, caller, scope)).as_mut()).await
+}
+
+async fn act_as(
+    authorizer: &dyn Authorizer,
+    asked: Asked,
+    caller: Arc<User>,
+    scope: Option<&ClusterScope>,
+) -> Result<Arc<User>, Status> {
     if !caller.is_master() && reserved(&caller, &asked) {
         let about = About { group: "", resource: "", name: "" };
         return Err(Status::forbidden(about, "impersonation is not allowed for the requestor"));
@@ -185,6 +198,8 @@ async fn may(
         deep: false,
     };
     let verdict = authorizer.authorize(&attributes).await;
+    // A request may ask for many checks.
+    tokio::task::yield_now().await;
     if verdict.allowed() { Ok(()) } else { Err(forbidden(&attributes, &verdict)) }
 }
 

@@ -26,6 +26,7 @@ mod paths;
 mod place;
 mod resource;
 mod server;
+mod spare;
 mod starting;
 mod statusz;
 mod table;

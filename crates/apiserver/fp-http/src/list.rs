@@ -85,11 +85,12 @@ impl Pieces {
             match self.items.next(PIECE_BYTES).await? {
                 Some((views, bytes)) => {
                     // More than before if there is a large object in it.
-                    if !self.is_begun {
-                        self.share.cover(2 * bytes).await?;
-                    } else if bytes > PIECE_BYTES {
+                    if bytes > PIECE_BYTES {
                         self.share.release();
-                        self.share.cover_later(2 * bytes).await;
+                        match self.is_begun {
+                            true => self.share.cover_later(2 * bytes).await,
+                            false => self.share.cover(2 * bytes).await?,
+                        }
                     }
                     self.encoder.put(&views, &mut self.empty, &mut out)?;
                 }

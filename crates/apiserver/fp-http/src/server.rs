@@ -1,6 +1,7 @@
 //! The handler of every request, and the order of its filters.
 
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use fp_verbs::memory::{self, Memory, Share};
 use fp_verbs::request::Query;
 use futures_util::FutureExt;
 use http::header::{ACCEPT, EXPECT};
-use http::{HeaderMap, HeaderValue, Request, Response};
+use http::{HeaderMap, HeaderValue, Request, Response, Version};
 
 use crate::body::{self, Body};
 use crate::deadline::{self, DEADLINE, timed_out};
@@ -27,7 +28,7 @@ use crate::metrics::{self, Metrics};
 use crate::place::{self, Hidden, Place};
 use crate::resource::{self, Call};
 use crate::statusz::Statusz;
-use crate::{answer, discovery, identity, negotiate, openapi, paths, unknown};
+use crate::{answer, discovery, identity, negotiate, openapi, paths, spare, unknown};
 
 /// How often a server that ends looks whether it still answers something.
 const QUIET_POLL: Duration = Duration::from_millis(10);
@@ -35,6 +36,9 @@ const QUIET_POLL: Duration = Duration::from_millis(10);
 /// What one answer takes of the memory for large requests, at most: what is larger is a document
 /// that its readers share.
 const COVERED_BYTES_MAX: usize = 4 << 20;
+
+/// A longer `Audit-ID` of a client is replaced with one of ours.
+const AUDIT_ID_BYTES_MAX: usize = 256;
 
 /// What a [`Server`] is made of.
 pub struct Config {
@@ -161,6 +165,7 @@ impl Server {
         let audit_id = self.audit_id(&request);
         let sent_away = drain::sent_away(&request, self.goaway_chance);
         let mut verb = metrics::Verb::Other;
+        let is_multiplexed = request.version() == Version::HTTP_2;
         let (head, mut body) = request.into_parts();
         // With `Expect: 100-continue` the client only sends a body that we ask for.
         let sends = !head.headers.contains_key(EXPECT);
@@ -177,13 +182,22 @@ impl Server {
             Err(_) => Err(timed_out()),
         };
         let is_late = matches!(&outcome, Err(status) if status.code == 504);
-        if sends && !is_late {
-            body::discard(&mut body).await;
-        }
         let mut response = match outcome {
             Ok(response) => response,
-            Err(status) => answer::refuse(&status, negotiate::refusal(accept.as_ref())),
+            Err(status) => {
+                spare::without_slot(answer::refuse(&status, negotiate::refusal(accept.as_ref())))
+            }
         };
+        drop(accept);
+        if is_multiplexed {
+            spare::cover_response(&self.memory, &peer, &mut response);
+        }
+        if sends && !is_late && !body.is_end_stream() {
+            let spare = is_multiplexed.then(|| spare::take(&self.memory, &peer, 0));
+            if spare.as_ref().is_none_or(Option::is_some) {
+                body::discard(&mut body).await;
+            }
+        }
         if sent_away {
             drain::send_away(&mut response);
         }
@@ -194,7 +208,10 @@ impl Server {
 
     /// Names the request: as its client does, or by a new id.
     fn audit_id<B>(&self, request: &Request<B>) -> HeaderValue {
-        let given = request.headers().get(answer::AUDIT_ID).cloned();
+        let given =
+            request.headers().get(answer::AUDIT_ID).filter(|id| id.len() <= AUDIT_ID_BYTES_MAX);
+        // Copied, because the value shares its buffer with the whole head.
+        let given = given.and_then(|id| HeaderValue::from_bytes(id.as_bytes()).ok());
         given.unwrap_or_else(|| self.ids.next())
     }
 
@@ -207,6 +224,7 @@ impl Server {
     where
         B: http_body::Body<Data = Bytes> + Unpin,
     {
+        let _head = spare::cover_head(&self.memory, peer, &request)?;
         let target = request.uri().path_and_query().map_or("/", |t| t.as_str());
         // Found before authentication, which may differ by workspace; told only after it.
         let place = place::find(&*self.surface.directory, target)?;
@@ -243,18 +261,23 @@ impl Server {
         }
         let authorizer = &*self.surface.authorizer;
         let scope = target.place.scope.as_ref();
-        let user = identity::impersonate(authorizer, headers, caller.clone(), scope).await?;
+        let user =
+            identity::impersonate(authorizer, &self.memory, headers, caller.clone(), scope).await?;
         // Charge the caller, who may impersonate any number of users. A member of `system:masters`
         // can be a proxy, whose users have shares of their own.
         let payer = if caller.is_master() { &user } else { &caller };
-        let share = match Health::serves(&target.place.path) {
+        let is_health = Health::serves(&target.place.path);
+        let share = match is_health {
             // Health checks take no slot, so other anonymous requests cannot delay them.
             true => self.memory.share(payer),
             false => self.memory.enter(payer).await?,
         };
         let routed = unknown::has_routes(&target.place.path);
         match self.dispatch(&head, &mut body, target, user, share, verb).await {
-            Err(status) if !routed && unknown::is_told_by(&status) => Ok(unknown::page()),
+            Err(status) if !routed && unknown::is_told_by(&status) => {
+                Ok(spare::without_slot(unknown::page()))
+            }
+            outcome if is_health => outcome.map(spare::without_slot),
             outcome => outcome,
         }
     }
@@ -341,7 +364,9 @@ impl Server {
         }
         let asked = match &route {
             Route::Resource(path) => self.authorize_outside(method, path, &place, user).await,
-            _ => self.authorize_path(method, &place, user).await,
+            _ if place.scope.is_none() => self.authorize_path(method, &place, user).await,
+            // Tenants can make it long: they write the rules.
+            _ => share.work(pin!(self.authorize_path(method, &place, user))).await,
         };
         if let Some(hidden) = place.hidden.take() {
             // Health is open to everyone everywhere, so it says nothing about a cluster.

@@ -9,7 +9,6 @@ use fp_registry::{Backend, Error, Freshness, ListQuery, Page};
 use fp_schema::ResourceInfo;
 
 use crate::lens::Lens;
-use crate::memory::USER_BYTES;
 use crate::options::ListOptions;
 use crate::request::{Content, Query, Response, View};
 use crate::select::Selection;
@@ -214,10 +213,11 @@ pub(crate) async fn page(
         None => options.freshness(),
         Some(token) => token.revision.map_or(Freshness::Newest, Freshness::Exact),
     };
-    if target.surface.backend.reads_history(&place, freshness) {
-        // Its size is not known in advance, so each user gets one such list at a time.
-        target.cover(USER_BYTES).await?;
-    }
+    let _turn =
+        match target.share.filter(|_| target.surface.backend.reads_history(&place, freshness)) {
+            Some(share) => Some(share.history_turn().await?),
+            None => None,
+        };
     let filter = |entry: &Entry| selection.matches(entry);
     let query = ListQuery {
         freshness,

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use fp_auth::{User, effective};
 use fp_object::status::Status;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::yield_now;
 
 use self::steps::{LONG_WORK_BYTES, Pace};
@@ -29,6 +29,8 @@ use crate::pool::part_of_cores;
 const TOTAL_BYTES: usize = 192 << 20;
 /// What those of one user take.
 pub const USER_BYTES: usize = 24 << 20;
+/// What one user's requests may hold while they have no slot: see [`Memory::spare`].
+const USER_SPARE_BYTES: usize = 32 << 20;
 /// Pieces up to this size are not counted.
 pub const FREE_BYTES: usize = 16 << 10;
 /// How many requests of one user may be in progress, and how many more may wait for a slot. A watch
@@ -62,6 +64,8 @@ struct OfUser {
     /// Requests that wait for a slot.
     n_waiting: AtomicUsize,
     bytes: Arc<Semaphore>,
+    spare_bytes: Arc<Semaphore>,
+    history: Semaphore,
     pace: Pace,
 }
 
@@ -100,6 +104,15 @@ impl Memory {
         Share { memory: self.clone(), of_user: self.of_user(&payer(user)), held: Arc::default() }
     }
 
+    /// Memory for a request without a slot, such as a refusal that has not been read. It never waits,
+    /// because waiting takes memory too.
+    pub fn spare(&self, payer: &str, bytes: usize) -> Option<Spare> {
+        let of_user = self.of_user(payer);
+        let bytes = u32::try_from(bytes + FREE_BYTES).ok()?;
+        let permit = of_user.spare_bytes.clone().try_acquire_many_owned(bytes).ok()?;
+        Some(Spare { _permit: permit, _of_user: of_user })
+    }
+
     fn of_user(&self, name: &str) -> Arc<OfUser> {
         let mut users = self.users.lock();
         if let Some(known) = users.get(name) {
@@ -114,6 +127,8 @@ impl Memory {
             watches: Arc::new(Semaphore::new(USER_WATCHES)),
             n_waiting: AtomicUsize::new(0),
             bytes: Arc::new(Semaphore::new(USER_BYTES / UNIT_BYTES)),
+            spare_bytes: Arc::new(Semaphore::new(USER_SPARE_BYTES)),
+            history: Semaphore::new(1),
             pace: Pace::default(),
         });
         users.insert(name.to_owned(), new.clone());
@@ -227,6 +242,17 @@ impl Share {
         }
     }
 
+    /// Waits for the user's turn to list at an old revision, whose size is not known in advance.
+    ///
+    /// It must not take the user's whole share instead: requests that hold a part and need more would
+    /// queue behind it, and neither could go on.
+    pub(crate) async fn history_turn(&self) -> Result<SemaphorePermit<'_>, Status> {
+        let turn = tokio::time::timeout(WAIT, self.of_user.history.acquire()).await;
+        let turn = turn.map_err(|_| full())?.map_err(Status::internal)?;
+        self.cover(USER_BYTES / 3).await?;
+        Ok(turn)
+    }
+
     /// The share of the events of a watch: it has no slot, and holds no memory yet.
     pub fn of_events(&self) -> Self {
         Self { held: Arc::default(), ..self.clone() }
@@ -256,18 +282,32 @@ impl Share {
     }
 }
 
-struct Sent {
-    bytes: Bytes,
-    _by: Share,
+/// See [`Memory::spare`].
+pub struct Spare {
+    _permit: OwnedSemaphorePermit,
+    _of_user: Arc<OfUser>,
 }
 
-impl AsRef<[u8]> for Sent {
+impl Spare {
+    /// Keeps the memory until the bytes have been sent.
+    pub fn until_sent(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Sent { bytes, _by: self })
+    }
+}
+
+struct Sent<T> {
+    bytes: Bytes,
+    _by: T,
+}
+
+impl<T> AsRef<[u8]> for Sent<T> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-fn full() -> Status {
+/// The refusal of a request for which there is no memory.
+pub fn full() -> Status {
     Status::too_many_requests("too many large requests are in progress, please try again later", 1)
 }
 

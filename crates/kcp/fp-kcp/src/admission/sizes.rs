@@ -6,6 +6,7 @@ use fp_object::status::Status;
 use fp_object::{Object, json};
 
 use super::{Readers, forbidden};
+use crate::names::{group, groups};
 
 /// In bytes of JSON.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +22,17 @@ impl Default for SizeLimits {
 }
 
 impl SizeLimits {
+    /// The last fifth of the total is kept for tenants who use little, because a tenant can create any
+    /// number of workspaces.
+    pub fn is_nearly_full(&self, of_all: u64) -> bool {
+        of_all >= self.of_all / 5 * 4
+    }
+
+    /// Whether a top-level workspace, with all below it, is too large to use the last fifth.
+    pub fn is_large_tenant(&self, bytes: u64) -> bool {
+        bytes > self.of_all / 10
+    }
+
     /// Why nothing can be added to a workspace of this size.
     pub fn refusal(&self, of_workspace: u64, of_all: u64) -> Option<String> {
         let mib = |bytes: u64| bytes >> 20;
@@ -59,13 +71,26 @@ impl Plugin for SizeLimit {
         let Some(object) = object.filter(|_| attributes.operation != Operation::Delete) else {
             return Ok(());
         };
-        let Some(why) = self.0.objects.refusal(attributes.cluster) else { return Ok(()) };
+        let Some(why) = self.0.objects.refusal(attributes.cluster, &self.0.paths) else {
+            return Ok(());
+        };
         let grows = attributes.old.is_none_or(|old| json::length(old) < json::length(object));
-        if !grows || attributes.user.is_master() {
+        if !grows || is_exempt(attributes, object) {
             return Ok(());
         }
         Err(forbidden(attributes, Some(object), why))
     }
+}
+
+fn is_exempt(attributes: &Attributes<'_>, object: &Object) -> bool {
+    if attributes.user.is_master() {
+        // Aggregation copies a tenant's rules into as many roles as the tenant likes.
+        let aggregates =
+            attributes.is(group::RBAC, "clusterroles") && object.contains_key("aggregationRule");
+        return !aggregates || attributes.cluster.is_system();
+    }
+    // The probe of a roll creates a workspace.
+    attributes.user.in_group(groups::ADMIN) && attributes.is(group::TENANCY, "workspaces")
 }
 
 #[cfg(test)]

@@ -121,3 +121,27 @@ fn row_25_empty_data_flood() {
         frame(DATA, 0, 2 * (n % 100) + 1, b"")
     });
 }
+
+#[test]
+fn a_flood_of_pings_is_cut_off() {
+    let rig = Rig::start();
+    let mut raw = connect(&rig);
+    // Acknowledgements get no answer, so the client need not read.
+    let pings = frame(6, 1, 0, &[0; 8]).repeat(10_000);
+    assert!((0..500).any(|_| !raw.try_write(&pings)), "five million pings were accepted");
+}
+
+#[test]
+fn requests_whose_bodies_never_come_take_little_memory() {
+    let rig = Rig::start();
+    let open = |n| frame(HEADERS, END_HEADERS, 2 * n + 1, &request("POST", "/readyz"));
+    let streams: Vec<u8> = (0..250).flat_map(open).collect();
+    let hold = |_| {
+        let mut raw = connect(&rig);
+        raw.write(&streams);
+        rig.server.assert_alive("a connection");
+        raw
+    };
+    let (_held, cost) = rig.server.cost(|| (0..80).map(hold).collect::<Vec<_>>());
+    cost.assert_peak("20,000 streams", 150);
+}

@@ -167,6 +167,16 @@ fn many_definitions_in_one_group() {
         rig.established("things199");
     });
     assert!(longest < Duration::from_secs(5), "bob waited for {longest:?}");
+    let add = |range: std::ops::Range<usize>| {
+        range.clone().for_each(|n| create(&format!("things{n}"), &format!("Thing{n}")));
+        rig.established(&format!("things{}", range.end - 1));
+    };
+    add(200..600);
+    let ((), cost) = rig.server.cost(|| {
+        add(600..601);
+        rig.server.rest();
+    });
+    cost.assert_below("one more CRD", 5, 16);
     create("others", "Thing7");
     rig.server.until("the conflict", || {
         rig.condition("others", "NamesAccepted").starts_with("False ").then_some(())

@@ -130,3 +130,21 @@ fn a_refusal_comes_after_a_large_body() {
         assert_eq!(raw.answer().code, 403);
     }
 }
+
+#[test]
+fn paged_lists_of_one_user_do_not_block_each_other() {
+    let rig = Rig::start();
+    fill_with(&rig, 24);
+    let maps = format!("root:alice/{CONFIG_MAPS}?limit=12");
+    let first = rig.ask("alice", "GET", &maps, JSON, &Value::Null).json();
+    let next = format!("{maps}&continue={}", first["metadata"]["continue"].as_str().expect("more"));
+    // Now the second page is at an old revision.
+    rig.ask("bob", "DELETE", &format!("root:bob/{CONFIG_MAPS}/mine"), JSON, &Value::Null);
+    let list =
+        |page: &String| assert_eq!(rig.ask("alice", "GET", page, JSON, &Value::Null).code, 200);
+    std::thread::scope(|scope| {
+        for _ in 0..6 {
+            scope.spawn(|| [&maps, &next].repeat(5).into_iter().for_each(list));
+        }
+    });
+}

@@ -113,3 +113,68 @@ fn long_enumerations() {
         assert!(refused.contains("takes too much work to validate"), "{refused:.500}");
     });
 }
+
+#[test]
+fn long_rules_and_scopes_cost_little() {
+    let rig = Rig::start();
+    let verbs = many(100_000, |n| format!("v{n}").into());
+    rig.role("root:alice", "long", &json!([{"nonResourceURLs": ["/x"], "verbs": verbs}]));
+    let group = "rbac.authorization.k8s.io";
+    let binding = json!({
+        "metadata": {"generateName": "long-"},
+        "subjects": [{"kind": "Group", "apiGroup": group, "name": "system:unauthenticated"}],
+        "roleRef": {"kind": "ClusterRole", "apiGroup": group, "name": "long"},
+    });
+    for _ in 0..300 {
+        rig.server.master("POST", &format!("/clusters/root:alice/{ROLE_BINDINGS}"), &binding);
+    }
+    let (_, cost) = rig.server.cost(|| rig.server.get("/clusters/root:alice/api"));
+    cost.assert_below("a long rule that is bound often", 10, 16);
+    let scopes = ["cluster:,".repeat(8000), ",".repeat(72_000)];
+    let review = json!({"spec": {
+        "user": "x", "groups": ["system:authenticated"], "extra": {"authentication.kcp.io/scopes": scopes},
+        "resourceAttributes": {"verb": "get", "resource": "secrets"},
+    }});
+    let place = format!("{AUTHORIZATION}/subjectaccessreviews");
+    rig.server.cost(|| rig.alice("POST", &place, &review, 201)).1.assert_below("scopes", 50, 16);
+}
+
+#[test]
+fn a_tenant_cannot_fill_the_server_with_workspaces_or_aggregation() {
+    let rig = Rig::start_with(&["--max-workspace-mib=12", "--max-total-mib=20"]);
+    let rules = json!([{"nonResourceURLs": ["/x"], "verbs": ["get"]}]);
+    let selector = json!({"clusterRoleSelectors": [{"matchLabels": {"a": "b"}}]});
+    rig.alice(
+        "POST",
+        ROLES,
+        &json!({"metadata": {"name": "sum"}, "aggregationRule": selector}),
+        201,
+    );
+    let map = json!({"metadata": {"generateName": "x"}, "data": {"x": "x".repeat(900_000)}});
+    let create = |user, workspace| {
+        rig.ask(user, "POST", &format!("{workspace}/{}", super::CONFIG_MAPS), JSON, &map).code
+    };
+    for workspace in ["root:alice", "root:alice:child"] {
+        assert!((0..20).any(|_| create("alice", workspace) == 403));
+    }
+    assert_eq!(create("bob", "root:bob"), 201);
+    let part = json!({"metadata": {"name": "part", "labels": {"a": "b"}}, "rules": rules});
+    assert_eq!(
+        rig.server.master("POST", &format!("/clusters/root:alice/{ROLES}"), &part).code,
+        201
+    );
+    rig.server.rest();
+    assert_eq!(rig.stored(&format!("root:alice/{ROLES}/sum"))["rules"][0], Value::Null);
+}
+
+#[test]
+fn a_watch_may_ask_for_the_longest_timeout() {
+    let rig = Rig::start();
+    let mut raw = rig.server.connect("http/1.1");
+    let target = format!("/clusters/root:alice/{ROLES}?watch=1&timeoutSeconds={}", i64::MAX);
+    raw.write(
+        format!("GET {target} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer alice\r\n\r\n")
+            .as_bytes(),
+    );
+    assert!(raw.take(12).expect("a response").starts_with(b"HTTP/1.1 200"));
+}
