@@ -149,7 +149,9 @@ fn asked(given: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
     };
     let ready_timeout = timeout("ready-timeout")?.context("--ready-timeout is needed")?;
     let probe_timeout = timeout("probe-timeout")?;
-    let flags: Option<Vec<String>> = given.get_many("flags").map(|flags| flags.cloned().collect());
+    let flags: Option<Vec<String>> = given
+        .get_many("flags")
+        .map(|flags| flags.filter(|flag: &&String| !flag.is_empty()).cloned().collect());
     let request = Request {
         binary: path("to").map(absolute).transpose()?,
         own_binary: exec.clone(),

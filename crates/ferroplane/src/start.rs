@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use fp_auth::Authenticator;
 use fp_auth::authenticate::{Chain, ClientCert, TokenFile};
 use fp_controllers::routes;
@@ -21,7 +21,7 @@ use fp_keyspace::Layout;
 use fp_net::{BindOptions, Listener, PemPair, Tls, TlsOptions};
 use fp_object::json::STACK_BYTES;
 use fp_registry::store::StoreBackend;
-use fp_roll::process::MAX_CONNECTIONS;
+use fp_roll::process::{EXPECT_DATA, MAX_CONNECTIONS};
 use fp_store::Store;
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
@@ -117,6 +117,7 @@ async fn serve(
         Layout::new(&options.prefix, fp_builtin::resources().iter().cloned()),
     ));
     let pump = log_if_slow(pin!(backend.load())).await.context("read the store")?;
+    check_not_lost(&informer)?;
     guards::check(&informer, &options.accept_unenforced)?;
     let pump = tokio::spawn(pump.run());
     progress.step(&format!("Store read at revision {}", informer.revision()));
@@ -204,6 +205,18 @@ async fn serve(
         why = running.broken() => return Err(running.give_up(why).await),
     }
     running.end(options.ending).await;
+    Ok(())
+}
+
+/// A slot whose database has been lost must not start empty: clients would think that all their
+/// objects have been deleted.
+fn check_not_lost(informer: &Informer) -> Result<()> {
+    let has_data =
+        || informer.tables().iter().any(|t| informer.visit(t, None, 1, |_| {}).is_some());
+    ensure!(
+        std::env::var_os(EXPECT_DATA).is_none() || has_data(),
+        "the store is empty, but earlier slots have used it: restore a backup with `ferroplane store restore`"
+    );
     Ok(())
 }
 

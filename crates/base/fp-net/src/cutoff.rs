@@ -65,14 +65,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Cutoff<S> {
         deadline: Instant,
     ) -> io::Result<bool> {
         let mut scratch = vec![0; limits::READ_BYTES_MAX];
+        let mut last_read = Instant::now();
         while Instant::now() < deadline || streams.lock().is_uploading() {
             let updates = streams.lock().window_updates();
             self.inner.write_all(&updates).await?;
             self.inner.flush().await?;
-            match timeout(pause, self.inner.read(&mut scratch)).await {
+            match timeout(limits::NUDGE, self.inner.read(&mut scratch)).await {
                 Ok(Ok(0)) => return Ok(true),
-                Ok(read) => streams.lock().read(&scratch[..read?], &mut BytesMut::new())?,
-                Err(_) if streams.lock().is_uploading() => {}
+                Ok(read) => {
+                    streams.lock().read(&scratch[..read?], &mut BytesMut::new())?;
+                    last_read = Instant::now();
+                }
+                Err(_) if last_read.elapsed() < pause || streams.lock().is_uploading() => {}
                 Err(_) => return Ok(true),
             }
         }

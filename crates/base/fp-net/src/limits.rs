@@ -32,6 +32,8 @@ pub const LONG_PAUSES: &[(Duration, Duration)] = &[
     (Duration::from_millis(10), Duration::from_millis(50)),
     (Duration::from_micros(2500), Duration::from_millis(50)),
 ];
+/// HTTP/2: how often a Python client gets a frame during that pause.
+pub const NUDGE: Duration = Duration::from_millis(2);
 /// HTTP/2: how long a server that shuts down waits until it has sent every GOAWAY.
 pub const GOAWAY_TIMEOUT: Duration = Duration::from_secs(1);
 /// From the decision to close an idle connection, or one whose client does not read, to its end.

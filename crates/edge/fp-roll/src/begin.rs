@@ -55,11 +55,11 @@ pub enum Refused {
     )]
     Strange { slot: SlotName },
     #[error(
-        "--store={asked}: the slots serve {have}; move the store with `ferroplane store migrate` and begin in a new folder"
+        "--store={asked}: the slots serve {have}; to move the store, stop the supervisor and all slots first"
     )]
     OtherStore { asked: String, have: String },
     #[error(
-        "a roll to {to} is not finished: run `ferroplane roll` without --to to finish it, or with --back to go back"
+        "a roll to {to} is not finished: run `ferroplane roll` without other options to finish it, or with --back to go back"
     )]
     Unfinished { to: String },
     #[error(
@@ -85,7 +85,9 @@ pub fn begin(layout: &Layout, request: &Request, front: &Status) -> Result<Journ
     if let Some(mut journal) = Journal::read(&layout.journal())? {
         let binary = &journal.new.program.binary;
         let same = |asked: &PathBuf| asked.canonicalize().is_ok_and(|asked| asked == *binary);
-        if request.binary.as_ref().is_some_and(|asked| !same(asked)) {
+        if request.binary.as_ref().is_some_and(|asked| !same(asked))
+            || changes(request, &journal.config)
+        {
             return Err(Refused::Unfinished { to: binary.display().to_string() });
         }
         if request.go_back && journal.failure.is_none() {
@@ -140,6 +142,30 @@ pub fn begin(layout: &Layout, request: &Request, front: &Status) -> Result<Journ
     Ok(journal)
 }
 
+/// Whether a request asks for other settings than an unfinished roll has.
+fn changes(request: &Request, config: &Config) -> bool {
+    request.flags.as_ref().is_some_and(|flags| *flags != config.program.flags)
+        || request.store.as_ref().is_some_and(|store| *store != config.store)
+        || request
+            .public_url
+            .as_ref()
+            .is_some_and(|url| url.trim_end_matches('/') != config.public_url)
+        || request.standby.is_some_and(|standby| standby != config.standby)
+        || (request.password_file.is_some() && request.password_file != config.password_file)
+}
+
+/// While slots run, only the password and the TLS options may change: another address could be
+/// another database, and writes would be lost.
+fn may_replace_store(layout: &Layout, old: &str, new: &str) -> bool {
+    let place = |store: &str| {
+        let shown = config::shown_store(store);
+        shown.split(['?', '&']).filter(|part| !part.starts_with("ssl")).collect::<String>()
+    };
+    let is_down =
+        |slot| Process::new(&layout.slot(&slot), Role::Server).runs().is_ok_and(|runs| !runs);
+    place(old) == place(new) || layout::slot_names().all(is_down)
+}
+
 fn running_standby(
     layout: &Layout,
     kept: Option<&Config>,
@@ -158,9 +184,7 @@ fn settle(
     front: &Status,
 ) -> Result<Config, Refused> {
     let store = match (&request.store, kept) {
-        (Some(asked), Some(kept))
-            if config::shown_store(asked) != config::shown_store(&kept.store) =>
-        {
+        (Some(asked), Some(kept)) if !may_replace_store(layout, &kept.store, asked) => {
             let [asked, have] = [asked, &kept.store].map(|store| config::shown_store(store));
             return Err(Refused::OtherStore { asked, have });
         }

@@ -10,6 +10,7 @@ mod steps;
 
 use fp_front::SlotName;
 
+use crate::config::Config;
 use crate::context::Context;
 use crate::error::{Error, told};
 use crate::journal::{End, Journal, Old};
@@ -37,16 +38,24 @@ pub enum Outcome {
 pub struct Execution<'a> {
     cx: &'a Context,
     slots: Slots<'a>,
+    /// The same with the public URL of the old slot, whose certificate may lack the new one.
+    old_slots: Slots<'a>,
     journal: Journal,
 }
 
 impl<'a> Execution<'a> {
     pub fn new(cx: &'a Context, journal: Journal) -> Self {
-        Self { cx, slots: Slots { cx, config: journal.config.clone() }, journal }
+        let mut config = journal.config.clone();
+        let slots = Slots { cx, config: config.clone() };
+        if let Ok(Some(last)) = Config::read(&cx.layout.config()) {
+            config.public_url = last.public_url;
+        }
+        Self { cx, slots, old_slots: Slots { cx, config }, journal }
     }
 
     /// Runs until the roll is finished, one way or the other.
     pub fn run(mut self) -> Outcome {
+        self.announce();
         let mut has_restarted = false;
         loop {
             let step = match self.state() {
@@ -75,6 +84,20 @@ impl<'a> Execution<'a> {
                     self.journal.failure = Some(reason);
                 }
             }
+        }
+    }
+
+    fn announce(&self) {
+        if self.cx.layout.journal().exists() {
+            return self.cx.events.warning("continuing a roll that was interrupted");
+        }
+        let name = |flag: &String| flag.split('=').next().unwrap_or_default().to_owned();
+        let new: Vec<_> = self.journal.new.program.flags.iter().map(name).collect();
+        let old = self.journal.old.iter().flat_map(|old| &old.program.flags).map(name);
+        for flag in old.filter(|flag| !new.contains(flag)) {
+            self.cx
+                .events
+                .warning(&format!("the new slot runs without {flag}, which the old one has"));
         }
     }
 

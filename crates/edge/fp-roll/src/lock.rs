@@ -36,7 +36,10 @@ pub(crate) fn for_repair(layout: &Layout) -> Result<[File; 2], Error> {
 /// Fails if another supervisor runs.
 pub(crate) fn for_supervisor(layout: &Layout) -> Result<File, Error> {
     check_user(layout)?;
-    try_lock(layout, layout.supervisor_lock(), "supervisor")
+    let lock = try_lock(layout, layout.supervisor_lock(), "supervisor")?;
+    // The pid is only for people, so a full disk does not matter.
+    let _ = std::fs::write(layout.supervisor_lock(), format!("{}\n", std::process::id()));
+    Ok(lock)
 }
 
 fn check_user(layout: &Layout) -> Result<(), Error> {

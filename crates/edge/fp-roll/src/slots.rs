@@ -15,7 +15,7 @@ use crate::error::{Error, told};
 use crate::launch::Launch;
 use crate::layout;
 use crate::probe::Prober;
-use crate::process::{MAX_CONNECTIONS, Process, Role, STORE_PASSWORD};
+use crate::process::{EXPECT_DATA, MAX_CONNECTIONS, Process, Role, STORE_PASSWORD};
 use crate::{argv, files, limits, material, ports};
 
 /// The slots of one state directory.
@@ -85,6 +85,11 @@ impl Slots<'_> {
 
     /// Starts those of a slot's processes that do not run yet.
     pub fn start(&self, slot: &SlotName, program: &Program) -> Result<(), Error> {
+        let missing = config::sqlite_file(&self.config.store).filter(|file| !file.exists());
+        if let Some(file) = missing.filter(|_| self.cx.layout.config().exists()) {
+            let help = "put it back, or restore a backup with `ferroplane store restore`";
+            return Err(Error::Failed(format!("{} is missing: {help}", file.display())));
+        }
         let (store, password) = match program.kind {
             Kind::Ferroplane => self.config.store_and_password()?,
             Kind::Kcp => (self.store_endpoint(slot)?, None),
@@ -105,7 +110,9 @@ impl Slots<'_> {
         let of_front = self.cx.status()?.connections.limit;
         let connections = (MAX_CONNECTIONS.to_owned(), (of_front - of_front / 10).to_string());
         let password = password.map(|password| (STORE_PASSWORD.to_owned(), password));
-        Ok(password.into_iter().chain([connections]).collect())
+        let has_data =
+            self.cx.layout.config().exists().then(|| (EXPECT_DATA.to_owned(), "1".into()));
+        Ok(password.into_iter().chain(has_data).chain([connections]).collect())
     }
 
     /// The endpoint that a Go kcp gets; it runs before it, and of its own.

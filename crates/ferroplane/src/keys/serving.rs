@@ -22,6 +22,9 @@ use crate::root_dir::{read_if_there, write_atomically};
 /// How long a certificate that we make is valid.
 const VALID_DAYS: i64 = 3650;
 
+/// How many host names of the old certificate a renewed one keeps.
+const EARLIER_NAMES_MAX: usize = 8;
+
 const CERTIFICATE: &str = "apiserver.crt";
 const KEY: &str = "apiserver.key";
 /// Signs the certificate again when the addresses change.
@@ -72,7 +75,10 @@ pub fn serving_pair(dir: Option<&Path>, hosts: &[String]) -> Result<Pair, Error>
         Some(pem) => Authority { issuer: Issuer::from_ca_cert_pem(&pem, ca_key)?, pem },
         None => new_authority(hosts, ca_key)?,
     };
-    let pair = sign(&ca, hosts, &key)?;
+    // Clients may still use an earlier name.
+    let earlier = old.as_deref().map(dns_names).unwrap_or_default();
+    let earlier = earlier.into_iter().filter(|name| !hosts.contains(name)).take(EARLIER_NAMES_MAX);
+    let pair = sign(&ca, &hosts.iter().cloned().chain(earlier).collect::<Vec<_>>(), &key)?;
     write_atomically(&path, &pair.certificate, 0o644)?;
     // rcgen would label the PKCS #1 key of a Go kcp as PKCS #8.
     Ok(Pair { key: stored_key.unwrap_or(pair.key), ..pair })
@@ -132,6 +138,17 @@ fn names(certificate: &X509Certificate<'_>, host: &str) -> bool {
         GeneralName::IPAddress(bytes) => address.as_deref() == Some(bytes),
         _ => false,
     })
+}
+
+fn dns_names(chain: &[u8]) -> Vec<String> {
+    let Some(Ok(pem)) = Pem::iter_from_buffer(chain).next() else { return Vec::new() };
+    let Ok(leaf) = pem.parse_x509() else { return Vec::new() };
+    let names = leaf.subject_alternative_name().ok().flatten();
+    let dns = |name: &GeneralName<'_>| match name {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        _ => None,
+    };
+    names.iter().flat_map(|names| &names.value.general_names).filter_map(dns).collect()
 }
 
 struct Authority {
@@ -227,7 +244,7 @@ mod tests {
         let ca = |pair: &Pair| parts(pair)[1].clone();
         assert_eq!((ca(&second), &second.key), (ca(&first), &first.key));
         assert!(matches!(
-            check(&second.certificate, &hosts(&["::1", "KCP.example.com"])),
+            check(&second.certificate, &hosts(&["::1", "KCP.example.com", "localhost"])),
             Check::Valid
         ));
         assert_eq!(pair(&["kcp.example.com"]).certificate, second.certificate);

@@ -120,7 +120,11 @@ impl Streams {
     }
 
     /// The frames that let refused streams send the rest of their bodies.
+    ///
+    /// There is always at least one. The tasks of httpx take turns at reading, one read each, and a
+    /// task whose turn comes after the GOAWAY fails even if its response has arrived.
     pub fn window_updates(&mut self) -> Vec<u8> {
+        self.dropped_bytes = self.dropped_bytes.max(1);
         let windows = self.uploading.iter_mut().chain([(&0, &mut self.dropped_bytes)]);
         let update = |(stream, used): (&u32, &mut u32)| {
             frame::encode(frame::WINDOW_UPDATE, 0, *stream, &std::mem::take(used).to_be_bytes())

@@ -38,7 +38,9 @@ impl Execution<'_> {
                 self.journal.done.backup = Some(file);
             }
             Err(error) if self.journal.old.is_none() => {
-                self.cx.events.warning(&format!("there is no backup: {error}"));
+                self.cx.events.warning(&format!(
+                    "no backup was made, which is expected for a new database: {error}"
+                ));
             }
             Err(error) => return Err(error),
         }

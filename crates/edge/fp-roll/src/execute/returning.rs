@@ -39,14 +39,15 @@ impl Execution<'_> {
     pub(super) fn start_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
         // The file at its own path may be the new version.
-        self.slots.start(&old.slot, &program::last_rolled(&self.cx.layout, &old.program))?;
+        self.old_slots.start(&old.slot, &program::last_rolled(&self.cx.layout, &old.program))?;
         self.journal.done.restarted = true;
         Ok(())
     }
 
     pub(super) fn ready_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        self.journal.done.again = Some(self.slots.ready(&old.slot, &old.program, "ready-old")?);
+        self.journal.done.again =
+            Some(self.old_slots.ready(&old.slot, &old.program, "ready-old")?);
         Ok(())
     }
 
@@ -57,11 +58,11 @@ impl Execution<'_> {
         let address =
             address.ok_or_else(|| Error::Failed(format!("slot {} has no address", old.slot)))?;
         self.slots.make_live(&old.slot, address, &old.program)?;
-        self.slots.front_answers(&old.slot)?;
+        self.old_slots.front_answers(&old.slot)?;
         if let Some(standby) = &self.journal.warm {
             self.slots.stop(standby)?;
         }
-        self.slots.release_dead_lease(&self.slots.prober(&old.slot, address)?);
+        self.slots.release_dead_lease(&self.old_slots.prober(&old.slot, address)?);
         self.journal.done.returned = true;
         Ok(())
     }
@@ -81,7 +82,7 @@ impl Execution<'_> {
     /// A Go kcp that led keeps its Lease when it ends, and the old slot would wait for it.
     fn take_lease_back(&self) -> Result<(), Error> {
         let Some(successor) = &self.journal.done.successor else { return Ok(()) };
-        let prober = self.slots.prober_through_front(&self.old()?.slot)?;
+        let prober = self.old_slots.prober_through_front(&self.old()?.slot)?;
         match prober.lease()? {
             Some(lease) if lease.holder == *successor => Ok(prober.delete_lease(&lease)?),
             _ => Ok(()),
@@ -92,7 +93,7 @@ impl Execution<'_> {
     pub(super) fn sweep(&mut self) -> Result<(), Error> {
         let old = self.old()?;
         if let Some(name) = &self.journal.done.probe {
-            let prober = self.slots.prober_through_front(&old.slot)?;
+            let prober = self.old_slots.prober_through_front(&old.slot)?;
             prober.remove(name, limits::PROBE_UNLED_TIMEOUT, &|| true)?;
         }
         self.journal.done.probe = None;
@@ -112,6 +113,11 @@ impl Execution<'_> {
             && self.cx.status()?.live.as_ref() != Some(standby)
         {
             self.cx.runtime.block_on(self.cx.front.standby(standby))?;
+        }
+        // A few typos must not push out the backups from before real upgrades.
+        if let (Some(backup), None) = (&self.journal.done.backup, self.journal.done.address) {
+            // An earlier attempt may have renamed it.
+            let _ = std::fs::rename(backup, backup.with_file_name("last-failed-roll"));
         }
         self.prune_backups()?;
         files::remove(&self.cx.layout.journal())?;

@@ -65,7 +65,7 @@ impl Execution<'_> {
         let Some(known) = self.cx.status()?.slots.get(slot).map(|slot| slot.address) else {
             return Ok(None);
         };
-        match self.slots.prober(slot, known)?.lease() {
+        match self.old_slots.prober(slot, known)?.lease() {
             Ok(lease) => Ok(lease.map(|lease| lease.holder).filter(|holder| !holder.is_empty())),
             Err(error) => {
                 self.cx
@@ -201,7 +201,7 @@ impl Execution<'_> {
         let Some(known) = self.cx.status()?.slots.get(slot).map(|slot| slot.address) else {
             return Ok(false);
         };
-        Ok(self.slots.prober(slot, known)?.is_leaving()?)
+        Ok(self.old_slots.prober(slot, known)?.is_leaving()?)
     }
 
     /// Waits until another leads than did. A Go kcp keeps its lease when it ends, so its Lease is
@@ -287,8 +287,7 @@ impl Execution<'_> {
             } else if told_at.elapsed() > limits::TELL_EVERY {
                 told_at = Instant::now();
                 let (slot, secs) = (&old.slot, began.elapsed().as_secs());
-                let text =
-                    format!("slot {slot} has connections after {secs} s; --no-wait skips this");
+                let text = format!("slot {slot} still runs after {secs} s; --no-wait skips this");
                 self.cx.events.waiting("retire", &text);
             }
         }

@@ -126,7 +126,6 @@ fn kill_if_draining(slots: &Slots<'_>, slot: &SlotName) -> Result<(), Error> {
 }
 
 fn resume(cx: &Context, journal: Journal) -> Result<(), Error> {
-    cx.events.warning("resuming a roll that was interrupted");
     match Execution::new(cx, journal).run() {
         Outcome::Done { .. } => Ok(()),
         Outcome::RolledBack { reason } | Outcome::Hand { reason } => Err(Error::Failed(reason)),

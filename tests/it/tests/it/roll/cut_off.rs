@@ -56,10 +56,11 @@ fn a_roll_that_was_cut_off_can_go_back() {
     let rig = Rig::with_slot(&[]);
     for step in ["start", "flip", "lease"] {
         let before = rig.live();
-        rig.interrupt(&[], step);
+        rig.interrupt(&["--public-url=https://new.localhost"], step);
         let (told, code) = rig.refused(&["--to=/bin/true"]);
         assert_eq!(code, 2, "{told}");
         assert!(told.contains("is not finished"), "{told}");
+        assert_eq!(rig.refused(&["--standby"]).1, 2);
         let (events, code) = rig.roll(&["--back"]);
         assert_eq!(code, 1, "{step}: {events:?}");
         assert_eq!(rig.live(), before, "{step}: {events:?}");

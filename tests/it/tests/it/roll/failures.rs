@@ -30,7 +30,7 @@ fn a_slot_that_does_not_come_up_is_taken_back() {
     assert!(hangs.contains("is not ready after 1 s (it does not listen)"), "{hangs}");
     // It serves, but its store has nothing, and it may not lead.
     let other_store = format!(
-        "for a; do shift; case \"$a\" in --etcd-servers=*) a=--etcd-servers=sqlite://{}/empty.db;; esac; \
+        "unset FERROPLANE_EXPECT_DATA; for a; do shift; case \"$a\" in --etcd-servers=*) a=--etcd-servers=sqlite://{}/empty.db;; esac; \
          set -- \"$@\" \"$a\"; done; exec \"$ours\" \"$@\" --run-controllers=false",
         rig.dir().display()
     );

@@ -111,7 +111,7 @@ fn what_is_asked_must_make_sense() {
         2 error: --to=/etc/passwd: it is no program
         2 error: --secure-port=1: every slot gets it from the roll
         2 error: --ready-timeout=soon: is no duration
-        2 error: --store=sqlite:///other.db: the slots serve <store>; move the store with `ferroplane store migrate` and begin in a new folder
+        2 error: --store=sqlite:///other.db: the slots serve <store>; to move the store, stop the supervisor and all slots first
         2 error: --etcd-prefix=/other: the live slot has /registry, and would not see what the new one writes
         2 error: sa.key differs between <dir>/front/slots/a/root and <dir>/front/shared: clients of one would be refused by the other; put the right one in both
     "#]].assert_eq(&out);

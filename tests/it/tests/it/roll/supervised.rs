@@ -132,3 +132,21 @@ fn a_new_supervisor_adopts_a_slot_and_restarts_it_after_sigterm() {
     until("a restart", || host.rig.pid("a") != before);
     host.rig.await_service("SIGTERM");
 }
+
+#[test]
+fn a_lost_database_is_not_replaced_with_an_empty_one() {
+    let mut host = Host::install(&[]);
+    if !host.rig.is_sqlite() {
+        return;
+    }
+    host.units.clear();
+    host.rig.kill("a");
+    let (store, log) = (host.rig.dir().join("store"), host.rig.dir().join("ferroplane.service"));
+    std::fs::remove_dir_all(&store).expect("lose the store");
+    std::fs::create_dir(&store).expect("make a folder");
+    host.boot();
+    let logs = |text| until(text, || std::fs::read_to_string(&log).expect("read").contains(text));
+    logs("state.db is missing");
+    std::fs::write(store.join("state.db"), "").expect("write");
+    logs("the store is empty");
+}
