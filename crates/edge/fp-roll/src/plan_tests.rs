@@ -195,6 +195,7 @@ fn failed_at_every_step() {
             ready: stop-new finish-back
             probe: stop-new finish-back
             flip: stop-new finish-back
+            flip: finish
         "#]],
     );
     check(

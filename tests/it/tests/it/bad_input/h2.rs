@@ -134,7 +134,7 @@ fn a_flood_of_pings_is_cut_off() {
 #[test]
 fn requests_whose_bodies_never_come_take_little_memory() {
     let rig = Rig::start();
-    let open = |n| frame(HEADERS, END_HEADERS, 2 * n + 1, &request("POST", "/readyz"));
+    let open = |n: u32| frame(HEADERS, END_HEADERS, 2 * n + 1, &request("POST", "/readyz"));
     let streams: Vec<u8> = (0..250).flat_map(open).collect();
     let hold = |_| {
         let mut raw = connect(&rig);
