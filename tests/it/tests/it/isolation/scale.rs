@@ -117,23 +117,15 @@ fn watchers() {
     assert!((peak - before) * 1024 <= 1500 * 64);
 }
 
-/// How many objects of a resource exist in all workspaces.
-fn count(server: &Server, resource: &str) -> u64 {
-    let list =
-        server.master("GET", &format!("/clusters/*/{resource}?limit=1"), &Value::Null).json();
-    1 + list["metadata"]["remainingItemCount"].as_u64().unwrap_or(0)
-}
-
-fn wait_for_count(server: &Server, resource: &str, wanted: u64) {
-    let began = Instant::now();
-    while count(server, resource) != wanted {
-        assert!(began.elapsed() < Duration::from_secs(300), "{resource}: never {wanted}");
+fn wait_until_none(server: &Server, list: &str) {
+    let (path, began) = (format!("/clusters/{list}&limit=1"), Instant::now());
+    while server.master("GET", &path, &Value::Null).json()["items"] != json!([]) {
+        assert!(began.elapsed() < Duration::from_secs(300), "{list} is not empty");
         std::thread::sleep(Duration::from_millis(500));
     }
 }
 
 fn create_workspaces(server: &Server, n: usize) {
-    let before = count(server, "api/v1/serviceaccounts");
     let (path, token) = (format!("/clusters/root/{WORKSPACES}"), server.token("kcp-admin"));
     let create = |i: usize| {
         let body = new_workspace(&format!("w{i}"), &json!({})).to_string();
@@ -146,20 +138,25 @@ fn create_workspaces(server: &Server, n: usize) {
             scope.spawn(move || (first..n).step_by(N_CREATORS).for_each(create));
         }
     });
-    wait_for_count(server, "api/v1/serviceaccounts", before + n as u64);
-    server.workspace("last");
+    wait_until_none(
+        server,
+        &format!("root/{WORKSPACES}?labelSelector=tenancy.kcp.io/phase!=Ready"),
+    );
 }
 
 fn delete_workspaces(server: &Server) {
     let began = Instant::now();
-    server.kubectl_ok(&["delete", "--raw", &format!("/clusters/root/{WORKSPACES}")]);
+    let (mut raw, token) = (server.connect("http/1.1"), server.token("kcp-admin"));
+    // Longer than the server's own timeout.
+    raw.patience(Duration::from_secs(70));
+    let headers = format!("Host: a\r\nConnection: close\r\nAuthorization: Bearer {token}");
+    raw.write(
+        format!("DELETE /clusters/root/{WORKSPACES} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes(),
+    );
+    assert!(raw.rest().starts_with(b"HTTP/1.1 200"));
     let answered = began.elapsed();
-    wait_for_count(server, "apis/core.kcp.io/v1alpha1/logicalclusters", 1);
-    server.until("the last Workspace to go", || {
-        let left =
-            server.admin("GET", &format!("/clusters/root/{WORKSPACES}?limit=1"), &Value::Null);
-        left.json()["items"][0].is_null().then_some(())
-    });
+    // A Workspace goes after its content.
+    wait_until_none(server, &format!("root/{WORKSPACES}?"));
     println!("DELETE answered after {answered:.1?}, all gone after {:.1?}", began.elapsed());
 }
 
@@ -179,11 +176,9 @@ fn start_with_many_workspaces() {
     let (dir, port) = (tempfile::tempdir().expect("make a folder"), free_port::free_port());
     let start = || Server::start_on(&dir.path().join("root"), port, &[]).expect("start");
     let mut server = start();
-    server.workspace("first");
-    server.rest();
     create_workspaces(&server, 20_000);
     server.rest();
-    for _ in 0..3 {
+    for _ in 0..5 {
         server.stop();
         let began = Instant::now();
         server = start();
