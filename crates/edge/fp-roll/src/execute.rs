@@ -10,10 +10,11 @@ mod steps;
 
 use fp_front::SlotName;
 
-use crate::config::Config;
+use crate::config::{self, Config};
 use crate::context::Context;
 use crate::error::{Error, told};
 use crate::journal::{End, Journal, Old};
+use crate::limits;
 use crate::plan::{State, Step, plan};
 use crate::process::Role;
 use crate::slots::Slots;
@@ -56,7 +57,7 @@ impl<'a> Execution<'a> {
     /// Runs until the roll is finished, one way or the other.
     pub fn run(mut self) -> Outcome {
         self.announce();
-        let mut has_restarted = false;
+        let (mut has_restarted, mut n_starts) = (false, 1);
         loop {
             let step = match self.state() {
                 Ok(state) => plan(&state),
@@ -76,6 +77,11 @@ impl<'a> Execution<'a> {
                     };
                 }
                 (Ok(()), _) => {}
+                (Err(error), _) if n_starts < limits::STARTS_MAX && self.may_start_again(&step) => {
+                    self.cx.events.warning(&format!("{}; trying again", told(&error)));
+                    (self.journal.done.started, n_starts) = (false, n_starts + 1);
+                    std::thread::sleep(limits::PAUSE);
+                }
                 (Err(error), _) => {
                     let reason = format!("{}: {}", step.name(), told(&error));
                     if self.journal.failure.is_some() || step.is_afterwards(&self.journal) {
@@ -85,6 +91,14 @@ impl<'a> Execution<'a> {
                 }
             }
         }
+    }
+
+    /// A server that is starting exits if its database restarts just then.
+    fn may_start_again(&self, failed: &Step) -> bool {
+        matches!(failed, Step::Start | Step::Ready | Step::Abandon(_))
+            && self.journal.done.address.is_none()
+            && config::sqlite_file(&self.journal.config.store).is_none()
+            && self.slots.check_runs(&self.journal.new.slot).is_err()
     }
 
     fn announce(&self) {

@@ -14,6 +14,8 @@ pub const LOG_TAIL_BYTES: u64 = 16 << 10;
 pub const LOG_BYTES_MAX: u64 = 64 << 20;
 /// Slots that a roll uses; one that still ends is left alone.
 pub const SLOT_NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+/// How often a new slot is started if it exits and its store is a server.
+pub const STARTS_MAX: usize = 3;
 /// Backups that are kept.
 pub const BACKUPS_KEPT: usize = 3;
 /// Flags that a slot can be given besides.

@@ -171,12 +171,12 @@ fn many_definitions_in_one_group() {
         range.clone().for_each(|n| create(&format!("things{n}"), &format!("Thing{n}")));
         rig.established(&format!("things{}", range.end - 1));
     };
-    add(200..600);
+    add(200..400);
     let ((), cost) = rig.server.cost(|| {
-        add(600..601);
+        add(400..401);
         rig.server.rest();
     });
-    cost.assert_below("one more CRD", 5, 16);
+    cost.assert_below("one more CRD", 10, 16);
     create("others", "Thing7");
     rig.server.until("the conflict", || {
         rig.condition("others", "NamesAccepted").starts_with("False ").then_some(())

@@ -12,7 +12,7 @@ fn a_database_that_restarts_stops_no_roll() {
     let (rig, cluster) = (Rig::start(), Cluster::start(&[]));
     rig.roll_ok(&[&format!("--store={}", cluster.fresh_database())]);
     for step in ["backup", "start", "probe", "drain", "confirm"] {
-        let child = rig.roll_until(&[], step).expect("the step comes");
+        let child = rig.roll_until(&["--probe-timeout=60s"], step).expect("the step comes");
         cluster.down();
         std::thread::sleep(Duration::from_secs(1));
         cluster.up();
@@ -20,6 +20,8 @@ fn a_database_that_restarts_stops_no_roll() {
         let output = child.wait_with_output().expect("it ends");
         assert!(output.status.success(), "{step}: {}", String::from_utf8_lossy(&output.stderr));
     }
+    let once = format!("mkdir {}/once && exit 1", rig.dir().display());
+    rig.roll_ok(&[&format!("--to={}", rig.variant("fails-once", &once).display())]);
     assert_eq!(rig.workspaces(), [""; 0]);
 }
 
