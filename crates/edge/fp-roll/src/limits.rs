@@ -69,6 +69,8 @@ pub const FRONT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const DRAIN_DEADLINE: Duration = Duration::from_secs(110);
 /// How long the front looks for a pause in the connections of a Go kcp before it resets them.
 pub const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a roll spends on starting the watch caches of a Go kcp.
+pub const WATCH_CACHES_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a roll waits for a front that is still starting.
 pub const FRONT_START_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -1,6 +1,8 @@
 //! What is asked of a slot: readiness, who leads, and whether it serves a workspace from its
 //! creation to its end.
 
+mod caches;
+
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 

@@ -102,6 +102,11 @@ impl Execution<'_> {
         let goes_on = || processes.iter().all(|process| process.runs().unwrap_or(true));
         let prober = self.slots.prober(&slot, address)?;
         self.slots.release_dead_lease(&prober);
+        if new == Kind::Kcp && old.is_some() && !prober.start_watch_caches().unwrap_or(false) {
+            self.cx
+                .events
+                .warning("not all watch caches have started: some informers may list again");
+        }
         match self.probe_with(&prober, "own", patience, &goes_on) {
             Err(Error::Probe(probe::Error::CutShort)) => return Ok(()),
             probed => probed?,
