@@ -25,8 +25,14 @@ fn swap(began: i64, ended: i64, waits: &[u64]) -> Swap {
 #[test]
 fn a_clean_run() {
     let told = vec![
-        ("go".to_owned(), vec![request(1_000, 2_000, ""), request(50_000, 9_000, ""), wrote(2), saw(0, 3)]),
-        ("kube".to_owned(), vec![wrote(1), saw(1, 3), Record::Gap { at: 50_000, us: 7_500, informer: 1 }]),
+        (
+            "go".to_owned(),
+            vec![request(1_000, 2_000, ""), request(50_000, 9_000, ""), wrote(2), saw(0, 3)],
+        ),
+        (
+            "kube".to_owned(),
+            vec![wrote(1), saw(1, 3), Record::Gap { at: 50_000, us: 7_500, informer: 1 }],
+        ),
     ];
     let swaps = [swap(40_000, 60_000, &[3, 40]), swap(80_000, 90_000, &[5])];
     let figures = figures("ferroplane", &told, &swaps);
@@ -81,7 +87,10 @@ fn what_clients_notice_is_counted_and_told() {
         what: what.into(),
     };
     let told = vec![
-        ("go".to_owned(), vec![request(45_000, 2_000, "reset"), request(46_000, 0, "conflict"), wrote(10)]),
+        (
+            "go".to_owned(),
+            vec![request(45_000, 2_000, "reset"), request(46_000, 0, "conflict"), wrote(10)],
+        ),
         // One of two writes that failed may have been done.
         ("kube".to_owned(), vec![saw(0, 11), saw(1, 12), saw(2, 8)]),
         ("old".to_owned(), vec![Record::Relist(notice("")), Record::Missed(notice("a=3 after 1"))]),
@@ -111,8 +120,8 @@ fn failures_of_one_reason_are_counted_together() {
     let failed_by = figures("kcp", &told, &[]).failed_by;
     expect![[r#"
         {
-            "N Service Unavailable": 1,
-            "stream error: stream ID N; INTERNAL_ERROR": 2,
+            "go: N Service Unavailable": 1,
+            "go: stream error: stream ID N; INTERNAL_ERROR": 2,
         }
     "#]]
     .assert_debug_eq(&failed_by);
