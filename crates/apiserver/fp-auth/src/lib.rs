@@ -20,7 +20,7 @@ pub struct User {
     pub uid: String,
     pub groups: Vec<String>,
     pub extra: BTreeMap<String, Vec<String>>,
-    /// Who acts as this user, unless it is a member of `system:masters`.
+    /// The caller who impersonates this user. Not set for callers in `system:masters`.
     pub impersonator: Option<std::sync::Arc<User>>,
 }
 

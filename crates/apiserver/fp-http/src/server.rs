@@ -37,7 +37,7 @@ const QUIET_POLL: Duration = Duration::from_millis(10);
 /// that its readers share.
 const COVERED_BYTES_MAX: usize = 4 << 20;
 
-/// A longer `Audit-ID` of a client is replaced with one of ours.
+/// If a client sends a longer `Audit-ID`, the server generates its own.
 const AUDIT_ID_BYTES_MAX: usize = 256;
 
 /// What a [`Server`] is made of.

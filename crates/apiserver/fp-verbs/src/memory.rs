@@ -306,7 +306,7 @@ impl<T> AsRef<[u8]> for Sent<T> {
     }
 }
 
-/// The refusal of a request for which there is no memory.
+/// The 429 error for an exhausted memory budget.
 pub fn full() -> Status {
     Status::too_many_requests("too many large requests are in progress, please try again later", 1)
 }

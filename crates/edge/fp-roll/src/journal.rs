@@ -119,8 +119,8 @@ impl Journal {
         self.old.as_ref().is_some_and(|old| !old.ran)
     }
 
-    /// Whether there is no way back. After an outage, restoring the backup would lose what clients
-    /// have written since the flip. After the first flip of all, there is no slot to go back to.
+    /// Whether it is too late to roll back. After an outage, restoring the backup would lose writes
+    /// made since the flip. The first roll has no old slot to return to.
     pub fn is_committed(&self, live: Option<&SlotName>) -> bool {
         let has_flipped = self.done.probed && live != self.old.as_ref().map(|old| &old.slot);
         self.done.committed || (has_flipped && (self.outage || self.old.is_none()))

@@ -1,7 +1,7 @@
 //! Starts a slot's process, through the supervisor if one runs.
 //!
 //! A child of the supervisor gets the service's control group, limits and sandbox, and outlives the
-//! login session of whoever ran `ferroplane roll`. The protocol is one JSON value each way.
+//! operator's login session. The roll sends one JSON request and reads one JSON reply.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};

@@ -53,7 +53,7 @@ pub enum Step {
     Confirm,
     /// A second slot is brought up.
     Warm,
-    /// The new slot has died, and there is no way back.
+    /// Restarts the new slot if it dies after the roll is committed.
     Restart,
     /// The old process is waited for.
     Retire,

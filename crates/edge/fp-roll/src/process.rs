@@ -31,8 +31,8 @@ pub const COMMAND: &str = "slot-exec";
 
 /// The variable with the password of a PostgreSQL store, as in libpq.
 pub const STORE_PASSWORD: &str = "PGPASSWORD";
-/// The variable that keeps a slot's limit on connections below its front's: only the slot can tell
-/// whose connections to close. Versions that do not know it ignore it, unlike a flag.
+/// Keeps a slot's connection limit below the front's, because only the slot knows each connection's
+/// user. It is an environment variable because older versions would reject an unknown flag.
 pub const MAX_CONNECTIONS: &str = "FERROPLANE_MAX_CONNECTIONS";
 /// The variable that makes a server refuse an empty store.
 pub const EXPECT_DATA: &str = "FERROPLANE_EXPECT_DATA";
@@ -262,7 +262,7 @@ impl Process {
         let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
         let words = |line: &&str| line.starts_with("error: ") || line.starts_with("Error: ");
         let line = lines.iter().rev().find(|line| words(line)).or(lines.last());
-        // An informational line of a process that was killed is no reason.
+        // Skip info lines: they do not explain why the process exited.
         let is_info =
             |line: &str| line.strip_prefix('I').is_some_and(|rest| rest.starts_with(['0', '1']));
         let line = line.filter(|line| !is_info(line));

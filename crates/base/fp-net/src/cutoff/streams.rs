@@ -74,7 +74,7 @@ impl Streams {
     }
 
     /// Whether the GOAWAY is due. httpx does not read idle connections and would fail on a closed
-    /// one, so it is told when it sends its next request.
+    /// one, so we wait for its next request.
     pub fn is_finished(&self) -> bool {
         let is_due = self.has_refused || self.cut == Cut::Closing;
         is_due && self.open.is_empty() && self.outgoing.is_between_frames()

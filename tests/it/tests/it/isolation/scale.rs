@@ -1,4 +1,6 @@
 //! Measurements at full size, for a release build: `make scale`.
+//!
+//! `make test` ignores them, because they take about ten minutes and need an idle machine.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};

@@ -86,7 +86,7 @@ fn a_killed_roll_with_an_outage_loses_no_write() {
     rig.roll_ok(&[]);
     rig.interrupt(&["--with-outage"], "ready");
     assert_eq!(rig.roll(&["--back"]).1, 1);
-    // Once clients have been let in, the backup is no way back.
+    // After the flip, the roll must not restore the backup.
     let slow = format!("--to={}", rig.variant("slow", "sleep 1").display());
     rig.interrupt(&["--with-outage", "--standby", &slow], "warm");
     rig.workspace("during");
