@@ -60,6 +60,19 @@ async fn refusal(servers: Servers) -> String {
     }
 }
 
+/// In TLS 1.3 the server rejects a client certificate after the client has begun to write, so a
+/// TCP reset can overtake the alert. Retries until the alert arrives.
+async fn alert(servers: Servers) -> String {
+    for _ in 0..20 {
+        let error = refusal(servers.clone()).await;
+        assert!(error.starts_with("URL cannot be used: "), "{error}");
+        if error.contains("alert") {
+            return error;
+        }
+    }
+    refusal(servers).await
+}
+
 #[tokio::test]
 async fn who_is_no_store() {
     const UNSUPPORTED: &str = "etcdserver: unsupported operations in txn request";
@@ -176,10 +189,10 @@ async fn tls_with_a_client_certificate() {
     let said = refusal(with(&wrong_ca)).await;
     assert!(said.contains("invalid peer certificate: UnknownIssuer"), "{said}");
     let no_pair = TlsFiles { ca: client.ca.clone(), certificate: None, key: None };
-    let said = refusal(with(&no_pair)).await;
+    let said = alert(with(&no_pair)).await;
     assert!(said.contains("CertificateRequired"), "{said}");
     let not_trusted = TlsFiles { ca: client.ca.clone(), ..other };
-    let said = refusal(with(&not_trusted)).await;
+    let said = alert(with(&not_trusted)).await;
     assert!(said.contains("UnknownCA"), "{said}");
     let missing = TlsFiles { ca: Some(folder.path().join("none")), ..client };
     let said = refusal(with(&missing)).await;
