@@ -12,7 +12,7 @@ use fp_schema::ResourceInfo;
 use fp_schema::table::{Include, Now, Options, Printer};
 use fp_verbs::list::{Items, List, ListMeta};
 use fp_verbs::memory::Share;
-use fp_verbs::request::View;
+use fp_verbs::view::View;
 use http::Response;
 
 use crate::body::Body;

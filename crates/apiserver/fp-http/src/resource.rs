@@ -10,10 +10,10 @@ use fp_base::ClusterScope;
 use fp_base::url::{self, ResourcePath};
 use fp_object::status::{About, Status};
 use fp_schema::ResourceInfo;
-use fp_verbs::Resolved;
-use fp_verbs::authorize::{self, Authorized, Verb};
+use fp_verbs::authorize::{self, Authorized};
 use fp_verbs::memory::Share;
-use fp_verbs::request::{self as verbs, Media, Method, Query};
+use fp_verbs::request::{self as verbs, Media, Method, Query, Verb};
+use fp_verbs::{Resolved, response};
 use http::header::{ACCEPT, USER_AGENT};
 use http::{HeaderMap, Response};
 
@@ -98,7 +98,6 @@ impl Call<'_> {
         let include = table::include(&query);
         let text = |name| headers.get(name).and_then(|v| v.to_str().ok());
         let request = verbs::Request {
-            authorized,
             share,
             deep_sar: user.is_master() && headers.get(DEEP_SAR).is_some_and(|v| v == "true"),
             user_agent: text(USER_AGENT).unwrap_or("").to_owned(),
@@ -113,8 +112,8 @@ impl Call<'_> {
         };
         let (share, blocks_connection) = (request.share.clone(), self.blocks_connection);
         let work = pin!(async {
-            let served = fp_verbs::serve(&server.surface, &request).await;
-            let verbs::Answer { result, warnings } = served;
+            let served = fp_verbs::serve(&server.surface, &request, authorized).await;
+            let response::Answer { result, warnings } = served;
             let encoded = match result {
                 Ok(response) => {
                     let share = &request.share;
@@ -222,7 +221,7 @@ fn has_table(info: &ResourceInfo) -> bool {
 
 async fn encode_response(
     server: &Arc<Server>,
-    response: verbs::Response,
+    response: response::Response,
     accepted: Accepted,
     include: table::Include,
     share: &Share,
@@ -230,23 +229,23 @@ async fn encode_response(
 ) -> Result<Response<Body>, Status> {
     let content_type = accepted.format.content_type();
     Ok(match response {
-        verbs::Response::Watch(watch) => {
+        response::Response::Watch(watch) => {
             let guard = server.metrics.enter_watch();
             watch::stream(watch, accepted, include, server.drain.of_watch(blocks_connection), guard)
         }
-        verbs::Response::Object { code, view } => {
+        response::Response::Object { code, view } => {
             let body = match accepted.shape {
                 Shape::Table => one_row(&view, accepted, include),
                 _ => encode::object(&view, accepted)?,
             };
             answer::whole(code, content_type, body)
         }
-        verbs::Response::List(list) => list::answer(list, accepted, include, share).await?,
-        verbs::Response::Plain { code, object, proto } => {
+        response::Response::List(list) => list::answer(list, accepted, include, share).await?,
+        response::Response::Plain { code, object, proto } => {
             let encoded = encode::plain(&object, proto, accepted.format)?;
             answer::whole(code, encoded.format.content_type(), encoded.bytes)
         }
-        verbs::Response::Success { code, status } => {
+        response::Response::Success { code, status } => {
             let proto = Some(&fp_builtin::tables::meta::STATUS);
             let encoded = encode::plain(&status, proto, accepted.format)?;
             answer::whole(code, encoded.format.content_type(), encoded.bytes)
@@ -254,7 +253,7 @@ async fn encode_response(
     })
 }
 
-fn one_row(view: &verbs::View, accepted: Accepted, include: table::Include) -> Bytes {
+fn one_row(view: &fp_verbs::view::View, accepted: Accepted, include: table::Include) -> Bytes {
     let options = table::Options { include, columns: true, api_version: accepted.meta_version() };
     write(&table::of_one(view, options), accepted)
 }

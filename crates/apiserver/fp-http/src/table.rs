@@ -6,7 +6,8 @@ use fp_object::status::Status;
 pub use fp_schema::table::{Include, Options};
 use fp_schema::table::{Now, Printer};
 use fp_verbs::list::ListMeta;
-use fp_verbs::request::{Query, View};
+use fp_verbs::request::Query;
+use fp_verbs::view::View;
 
 use crate::encode;
 

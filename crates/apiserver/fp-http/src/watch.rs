@@ -9,7 +9,8 @@ use fp_builtin::tables::meta;
 use fp_object::status::Status;
 use fp_object::{Object, json, proto};
 use fp_schema::ResourceInfo;
-use fp_verbs::request::{View, WatchAnswer, WatchEvent, WatchEvents};
+use fp_verbs::response::{WatchAnswer, WatchEvents};
+use fp_verbs::view::{Content, View, WatchEvent};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 
@@ -169,7 +170,7 @@ impl Encoder {
                 let view = View {
                     info: self.info.clone(),
                     version: self.version.clone(),
-                    content: fp_verbs::request::Content::Object(Arc::new(object)),
+                    content: Content::Object(Arc::new(object)),
                 };
                 self.object(&view)
             }

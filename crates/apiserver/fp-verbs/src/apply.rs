@@ -8,8 +8,9 @@ use fp_object::{Object, json, yaml};
 
 use crate::body::{self, Expected};
 use crate::fields::{self, Author};
-use crate::options::{FieldValidation, WriteKind, WriteOptions, first};
-use crate::request::{Request, Response};
+use crate::options::{FieldValidation, WriteKind, WriteOptions};
+use crate::request::{Request, first};
+use crate::response::Response;
 use crate::target::Target;
 use crate::update::{self, Change};
 use crate::write::Write;

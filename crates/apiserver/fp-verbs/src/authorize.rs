@@ -9,57 +9,7 @@ use fp_base::url::ResourcePath;
 use fp_object::names;
 use fp_object::status::{About, Status};
 
-use crate::options::{first, flag};
-use crate::request::{Method, Query};
-use crate::target::Target;
-
-/// Kubernetes' request verbs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verb {
-    Get,
-    List,
-    Watch,
-    Create,
-    Update,
-    Patch,
-    Delete,
-    DeleteCollection,
-}
-
-impl Verb {
-    /// The verb of a resource request: a method, whether the URL names an object, and `watch=`.
-    pub fn of(method: Method, path: &ResourcePath, query: &Query) -> Self {
-        let named = path.name.is_some();
-        match method {
-            Method::Get if named => Self::Get,
-            Method::Get if flag(query, "watch") == Some(true) => Self::Watch,
-            Method::Get => Self::List,
-            Method::Post => Self::Create,
-            Method::Put => Self::Update,
-            Method::Patch => Self::Patch,
-            Method::Delete if named => Self::Delete,
-            Method::Delete => Self::DeleteCollection,
-        }
-    }
-
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::List => "list",
-            Self::Watch => "watch",
-            Self::Create => "create",
-            Self::Update => "update",
-            Self::Patch => "patch",
-            Self::Delete => "delete",
-            Self::DeleteCollection => "deletecollection",
-        }
-    }
-
-    /// May span all clusters.
-    pub fn is_collection_read(self) -> bool {
-        matches!(self, Self::List | Self::Watch)
-    }
-}
+use crate::request::{Query, Verb, first};
 
 /// Proof that the caller may make a request. Only then is its body read.
 pub struct Authorized(());
@@ -112,32 +62,6 @@ fn check_segment(what: &str, text: Option<&str>) -> Result<(), Status> {
     Err(Status::bad_request(format!("{what} parameter invalid: {text:?}: {}", errors.join(";"))))
 }
 
-/// Whether the caller may remove the target without looking at it: what it holds cannot be read
-/// (apiserver's `plugin/policy/unsafedelete`).
-pub async fn check_unsafe_delete(target: Target<'_>) -> Result<(), Status> {
-    const VERB: &str = "unsafe-delete-ignore-read-errors";
-    let gr = &target.info.gr;
-    let attributes = Attributes {
-        user: target.user,
-        cluster: Some(target.scope),
-        verb: VERB,
-        group: &gr.group,
-        version: &target.version.name,
-        resource: &gr.resource,
-        subresource: "",
-        namespace: target.namespace,
-        name: target.name,
-        path: None,
-        deep: false,
-    };
-    let verdict = target.surface.authorizer.authorize(&attributes).await;
-    if verdict.allowed() {
-        return Ok(());
-    }
-    let why = format!("not permitted to do {VERB:?}, reason: {}", verdict.reason);
-    Err(Status::forbidden(target.about(), why))
-}
-
 /// The name in `metadata.name=x`, if the selector has that term and the name is one.
 fn selected_name(selector: &str) -> Option<&str> {
     selector.split(',').find_map(|term| {
@@ -179,6 +103,7 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
+    use crate::request::Method;
 
     fn check(path: ResourcePath, query: &str, method: Method, want: Expect) {
         let query = fp_base::url::query_pairs(query);

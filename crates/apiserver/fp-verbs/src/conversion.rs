@@ -16,7 +16,7 @@ use fp_schema::resource::Webhook;
 use fp_schema::{Convert, ResourceInfo, VersionInfo};
 use futures_util::FutureExt;
 
-use crate::surface::Outbound;
+use crate::outbound::Outbound;
 use review::Review;
 
 /// What the objects of one review weigh at most, before it is closed.

@@ -19,15 +19,17 @@ use serde_json::json;
 use crate::lens::Lens;
 use crate::list::{self, List, Source};
 use crate::memory::OBJECT_FACTOR;
+use crate::namespace::{has_spec_finalizers, is_namespace};
 use crate::options::{DeleteOptions, ListOptions, Propagation};
-use crate::request::{Content, Media, Request, Response, View};
+use crate::request::{Media, Request};
+use crate::response::Response;
 use crate::rounds::{Round, Rounds};
 use crate::select::Selection;
 use crate::status::{IGNORE_READ_ERRORS, from_registry};
 use crate::target::Target;
-use crate::update::has_spec_finalizers;
+use crate::view::{Content, View};
 use crate::write::{Stored, Write};
-use crate::{authorize, body, crd, metadata};
+use crate::{body, crd, metadata};
 
 /// How many deletes of a collection run at the same time: they share commits of the store.
 const DELETES_AT_ONCE: usize = 64;
@@ -39,10 +41,6 @@ const COLLECTOR_FINALIZERS: [&str; 2] = ["orphan", "foregroundDeletion"];
 
 /// Resources whose delete answers with the object (`ReturnDeletedObject`).
 const RETURNS_OBJECT: [&str; 3] = ["namespaces", "resourcequotas", "serviceaccounts"];
-
-pub fn is_namespace(info: &ResourceInfo) -> bool {
-    info.gr.group.is_empty() && &*info.gr.resource == "namespaces"
-}
 
 /// What is left of a deleted object.
 pub enum Gone {
@@ -97,7 +95,7 @@ pub async fn delete(
 /// read, so this takes a permission of its own (apiserver's `corrupt_obj_deleter.go`).
 async fn delete_unreadable(target: Target<'_>) -> Result<Response, Status> {
     let (about, backend) = (target.about(), &target.surface.backend);
-    authorize::check_unsafe_delete(target).await?;
+    check_unsafe_delete(target).await?;
     match backend.get(target.info, &target.key(), Freshness::Newest).await {
         Ok(None) => return Err(Status::not_found(about)),
         Err(Error::Unreadable { .. }) => {}
@@ -371,4 +369,30 @@ async fn delete_item(
         Err(status) if status.reason != Reason::NotFound => Err(status),
         _ => Ok(warnings),
     }
+}
+
+/// Whether the caller may remove the target without looking at it: what it holds cannot be read
+/// (apiserver's `plugin/policy/unsafedelete`).
+async fn check_unsafe_delete(target: Target<'_>) -> Result<(), Status> {
+    const VERB: &str = "unsafe-delete-ignore-read-errors";
+    let gr = &target.info.gr;
+    let attributes = fp_auth::Attributes {
+        user: target.user,
+        cluster: Some(target.scope),
+        verb: VERB,
+        group: &gr.group,
+        version: &target.version.name,
+        resource: &gr.resource,
+        subresource: "",
+        namespace: target.namespace,
+        name: target.name,
+        path: None,
+        deep: false,
+    };
+    let verdict = target.surface.authorizer.authorize(&attributes).await;
+    if verdict.allowed() {
+        return Ok(());
+    }
+    let why = format!("not permitted to do {VERB:?}, reason: {}", verdict.reason);
+    Err(Status::forbidden(target.about(), why))
 }

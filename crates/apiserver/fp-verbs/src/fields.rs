@@ -18,8 +18,7 @@ use fp_schema::merge::Schema;
 use fp_schema::{ResourceInfo, Sub, VersionInfo};
 
 use crate::conversion;
-use crate::options::first;
-use crate::request::Request;
+use crate::request::{Request, first};
 use crate::target::Target;
 
 /// What a webhook is asked at most for the managers of one write: as many as there may be versions.

@@ -3,7 +3,8 @@
 use fp_object::status::Status;
 
 use crate::options;
-use crate::request::{Query, Response};
+use crate::request::Query;
+use crate::response::Response;
 use crate::status::from_registry;
 use crate::target::Target;
 

@@ -8,11 +8,12 @@ use fp_object::status::Status;
 use fp_registry::{Change, ChangeKind};
 use fp_schema::ResourceInfo;
 
-use crate::request::{Content, View, WatchEvent};
+use crate::outbound::Outbound;
 use crate::select::Selection;
-use crate::surface::{Converted, Outbound};
+use crate::surface::Converted;
 use crate::target::{Target, mixed_view};
 use crate::view;
+use crate::view::{Content, View, WatchEvent};
 
 /// The request's way of looking.
 pub struct Lens {

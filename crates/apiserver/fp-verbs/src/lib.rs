@@ -5,7 +5,9 @@
 //! `rounds`; which error becomes which `Status` is decided in [`status`].
 //! Deliberately absent: hyper, SQL, what a Workspace is.
 
+pub mod outbound;
 pub mod request;
+pub mod response;
 pub mod surface;
 
 mod serve;
@@ -19,7 +21,7 @@ mod lens;
 pub mod options;
 mod select;
 mod token;
-mod view;
+pub mod view;
 
 mod get;
 pub mod list;
@@ -30,6 +32,8 @@ pub mod turns;
 
 mod body;
 mod fields;
+mod namespace;
+mod replicas;
 mod rounds;
 mod write;
 

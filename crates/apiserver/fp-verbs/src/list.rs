@@ -10,11 +10,12 @@ use fp_schema::ResourceInfo;
 
 use crate::lens::Lens;
 use crate::options::ListOptions;
-use crate::request::{Content, Query, Response, View};
+use crate::request::Query;
 use crate::select::Selection;
 use crate::status::{about, from_registry};
 use crate::target::Target;
 use crate::token::Token;
+use crate::view::{Content, View};
 
 const CONTINUE_EXPIRED: &str = "The provided continue parameter is too old \
     to display a consistent list result. You can start a new list without \
@@ -167,14 +168,14 @@ pub(crate) async fn list(
     target: Target<'_>,
     query: &Query,
     warnings: &mut Vec<String>,
-) -> Result<Response, Status> {
+) -> Result<List, Status> {
     let options = ListOptions::parse(query, false)?;
     let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;
     let lens = Lens::new(target, selection);
     let (page, meta) = page(target, &options, &lens.selection).await?;
     warnings.extend(incomplete(target.info, &page.unreadable));
     let source = Source::Stored(Arc::new(lens), Arc::new(page.entries));
-    Ok(Response::List(List::new(target, page.revision, meta, source)))
+    Ok(List::new(target, page.revision, meta, source))
 }
 
 /// Kubernetes refuses such a list as a whole. Then one bad row would stop every client that lists.

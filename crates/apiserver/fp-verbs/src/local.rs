@@ -19,11 +19,11 @@ use crate::body::{self, Expected};
 use crate::delete::{self, Gone};
 use crate::fields::Author;
 use crate::options::{DeleteOptions, Propagation};
-use crate::request::Content;
 use crate::status::{about, from_registry};
 use crate::surface::{Resolved, Surface};
 use crate::target::Target;
 use crate::update::{self, Change, Replace};
+use crate::view::Content;
 use crate::write::{Stored, Write};
 use crate::{create, metadata, view};
 

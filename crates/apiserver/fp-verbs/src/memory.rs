@@ -11,6 +11,7 @@ mod steps;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -206,6 +207,17 @@ pub struct Share {
 }
 
 impl Share {
+    /// Does the work of the request in steps. A step that may take long leaves the other tasks of
+    /// its thread to another thread. Few such steps run at once, so that other requests find a
+    /// core.
+    pub async fn work<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> T {
+        self.of_user.pace.work(&self.memory.long_steps, || self.held.lock().bytes(), work).await
+    }
+
+    fn works_long(&self) -> bool {
+        self.of_user.pace.works_long(self.held.lock().bytes())
+    }
+
     /// Makes sure that the request holds at least `bytes`.
     ///
     /// # Errors
@@ -324,6 +336,9 @@ fn crowded() -> Status {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+
+    use super::steps::{LONG_STEP, cpu_time};
     use super::*;
 
     fn user(name: &str) -> User {
@@ -374,5 +389,43 @@ mod tests {
         assert_eq!(memory.enter(&alice).await.err().expect("it is not sent yet").code, 429);
         drop(response);
         memory.enter(&alice).await.expect("it has been sent");
+    }
+
+    /// Does a step that waits until another task has run on the one thread there is.
+    async fn work_beside_others(share: Share) {
+        let (began, begun) = tokio::sync::oneshot::channel();
+        let (other, wait) = std::sync::mpsc::channel();
+        let step = tokio::spawn(async move {
+            let work = async move {
+                began.send(()).expect("the test waits");
+                wait.recv_timeout(Duration::from_secs(10))
+            };
+            share.work(pin!(work)).await
+        });
+        begun.await.expect("the step begins");
+        tokio::spawn(async move { other.send(()) });
+        step.await.expect("no panic").expect("the other task runs meanwhile");
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_long_step_delays_no_other_task() {
+        let memory = Arc::<Memory>::default();
+        let large = memory.share(&User::new("alice", &[]));
+        large.cover(LONG_WORK_BYTES).await.expect("free");
+        work_beside_others(large).await;
+
+        let small = memory.share(&User::new("bob", &[]));
+        // The first step only raises a suspicion, which a measured one confirms.
+        for _ in 0..1000 {
+            if small.works_long() {
+                break;
+            }
+            let busy = async {
+                let end = cpu_time() + 2 * LONG_STEP;
+                while cpu_time() < end {}
+            };
+            small.work(pin!(busy)).await;
+        }
+        work_beside_others(small).await;
     }
 }

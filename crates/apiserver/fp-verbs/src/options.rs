@@ -10,21 +10,11 @@ use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_registry::Freshness;
 
-use crate::request::Query;
+use crate::request::{Query, first, flag};
 use crate::status::IGNORE_READ_ERRORS;
 
 /// The group of Kubernetes' option kinds, as its 422 names them.
 const META_GROUP: &str = "meta.k8s.io";
-
-/// The first value of a parameter, as Go reads a query.
-pub fn first<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
-    query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
-}
-
-/// A boolean parameter: everything but `0` and `false` is true.
-pub fn flag(query: &Query, name: &str) -> Option<bool> {
-    first(query, name).map(|v| v != "0" && !v.eq_ignore_ascii_case("false"))
-}
 
 /// An integer parameter, with the message of Go's `strconv`.
 fn int(query: &Query, name: &str) -> Result<Option<i64>, Status> {

@@ -1,4 +1,4 @@
-//! A request as the verbs take it, and what they answer. HTTP builds the one and encodes the other.
+//! A request as the verbs take it.
 
 use std::sync::Arc;
 
@@ -6,13 +6,7 @@ use bytes::Bytes;
 use fp_auth::User;
 use fp_base::ClusterScope;
 use fp_base::url::ResourcePath;
-use fp_informer::Entry;
-use fp_object::Object;
-use fp_object::status::Status;
-use fp_schema::ResourceInfo;
 
-use crate::authorize::Authorized;
-use crate::list::List;
 use crate::memory::Share;
 
 /// The HTTP method.
@@ -45,7 +39,6 @@ pub type Query = Vec<(String, String)>;
 
 /// A resource request.
 pub struct Request {
-    pub authorized: Authorized,
     pub share: Share,
     pub user: Arc<User>,
     pub scope: ClusterScope,
@@ -61,77 +54,60 @@ pub struct Request {
     pub deep_sar: bool,
 }
 
-/// An object in the version that was asked for.
-#[derive(Clone)]
-pub struct View {
-    pub info: Arc<ResourceInfo>,
-    pub version: Arc<str>,
-    pub content: Content,
+/// Kubernetes' request verbs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verb {
+    Get,
+    List,
+    Watch,
+    Create,
+    Update,
+    Patch,
+    Delete,
+    DeleteCollection,
 }
 
-#[derive(Clone)]
-pub enum Content {
-    /// An entry whose bytes are right as they are for this version.
-    Entry(Arc<Entry>),
-    /// A body made for this answer (converted, dry run, reviews, scale).
-    Object(Arc<Object>),
+impl Verb {
+    /// The verb of a resource request: a method, whether the URL names an object, and `watch=`.
+    pub fn of(method: Method, path: &ResourcePath, query: &Query) -> Self {
+        let named = path.name.is_some();
+        match method {
+            Method::Get if named => Self::Get,
+            Method::Get if flag(query, "watch") == Some(true) => Self::Watch,
+            Method::Get => Self::List,
+            Method::Post => Self::Create,
+            Method::Put => Self::Update,
+            Method::Patch => Self::Patch,
+            Method::Delete if named => Self::Delete,
+            Method::Delete => Self::DeleteCollection,
+        }
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Get => "get",
+            Self::List => "list",
+            Self::Watch => "watch",
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Patch => "patch",
+            Self::Delete => "delete",
+            Self::DeleteCollection => "deletecollection",
+        }
+    }
+
+    /// May span all clusters.
+    pub fn is_collection_read(self) -> bool {
+        matches!(self, Self::List | Self::Watch)
+    }
 }
 
-/// What a request came to. The warnings go with a refusal too.
-pub struct Answer {
-    pub result: Result<Response, Status>,
-    pub warnings: Vec<String>,
+/// The first value of a parameter, as Go reads a query.
+pub fn first<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
+    query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-pub enum Response {
-    /// One object, with the code to answer (200, 201, 202).
-    Object {
-        code: u16,
-        view: View,
-    },
-    /// An object of a kind that is no resource's own (Scale, a review): `gvk` is in its body.
-    Plain {
-        code: u16,
-        object: Object,
-        proto: Option<&'static fp_object::proto::Message>,
-    },
-    List(List),
-    Watch(WatchAnswer),
-    /// A `Status` of success: what a delete answers.
-    Success {
-        code: u16,
-        status: Object,
-    },
-}
-
-/// A watch in progress: HTTP pulls events and encodes them.
-pub struct WatchAnswer {
-    pub info: Arc<ResourceInfo>,
-    pub version: Arc<str>,
-    pub events: Box<dyn WatchEvents>,
-}
-
-/// What goes down a watch.
-#[derive(Clone)]
-pub enum WatchEvent {
-    Added(View),
-    Modified(View),
-    Deleted(View),
-    /// `initial_events_end` carries Kubernetes' annotation.
-    Bookmark {
-        revision: fp_base::Revision,
-        initial_events_end: bool,
-    },
-    /// The last one: a Status.
-    Error(Status),
-}
-
-/// A watch after selectors and version: pulled by the HTTP layer until `None`.
-#[async_trait::async_trait]
-pub trait WatchEvents: Send {
-    async fn next(&mut self) -> Option<Vec<WatchEvent>>;
-
-    /// The bookmark that ends a watch early, when the server leaves: how far the caller has come.
-    /// `None` when the watch wants none, or its initial objects are not complete.
-    fn bookmark(&mut self) -> Option<WatchEvent>;
+/// A boolean parameter: everything but `0` and `false` is true.
+pub fn flag(query: &Query, name: &str) -> Option<bool> {
+    first(query, name).map(|v| v != "0" && !v.eq_ignore_ascii_case("false"))
 }

@@ -12,7 +12,8 @@ use serde_json::json;
 use crate::body::{self, Expected};
 use crate::fields::{self, Author};
 use crate::options::{WriteKind, WriteOptions};
-use crate::request::{Request, Response};
+use crate::request::Request;
+use crate::response::Response;
 use crate::target::Target;
 
 pub async fn create(

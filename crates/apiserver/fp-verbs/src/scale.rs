@@ -5,68 +5,26 @@
 mod fields;
 
 use async_trait::async_trait;
-use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::status::{Reason, Status};
 use fp_object::{Object, Value};
-use fp_schema::{Scale, VersionInfo};
+use fp_schema::Scale;
 use serde_json::json;
 
 use crate::apply::Config;
 use crate::fields::{Author, manager};
 use crate::options::{self, WriteKind, WriteOptions};
 use crate::patch::{self, Patch};
-use crate::request::{Content, Media, Query, Request, Response};
+use crate::replicas::keys;
+use crate::request::{Media, Query, Request};
+use crate::response::Response;
 use crate::status::from_registry;
 use crate::target::Target;
 use crate::update::{self, Change};
+use crate::view::Content;
 use crate::write::Write;
 
 const API_VERSION: &str = "autoscaling/v1";
-
-/// `.spec.replicas` as keys.
-fn keys(path: &str) -> Vec<&str> {
-    path.trim_start_matches('.').split('.').collect()
-}
-
-/// Checks what a scale subresource's paths point at. `spec` is false for a status update.
-pub fn validate(version: &VersionInfo, object: &Object, spec: bool) -> Vec<FieldError> {
-    let Some(scale) = &version.scale else { return Vec::new() };
-    let mut errors = Vec::new();
-    let mut count = |path: &str| {
-        let value = match object.at(&keys(path)) {
-            None => return,
-            Some(value) => value,
-        };
-        match value.as_i64() {
-            None => {
-                let detail =
-                    format!("{path} accessor error: {value} is of the wrong type, expected int64");
-                errors.push(FieldError::invalid(path, 0, detail));
-            }
-            Some(n) if n < 0 => {
-                errors.push(FieldError::invalid(path, n, "should be a non-negative integer"))
-            }
-            Some(n) if n > i64::from(i32::MAX) => {
-                let detail = format!("should be less than or equal to {}", i32::MAX);
-                errors.push(FieldError::invalid(path, n, detail));
-            }
-            Some(_) => {}
-        }
-    };
-    if spec {
-        count(&scale.spec_replicas);
-    }
-    count(&scale.status_replicas);
-    if let Some(path) = &scale.label_selector
-        && let Some(value) = object.at(&keys(path)).filter(|v| !v.is_string())
-    {
-        let detail =
-            format!("{path} accessor error: {value} is of the wrong type, expected string");
-        errors.push(FieldError::invalid(path, "", detail));
-    }
-    errors
-}
 
 /// The Scale of an object, and whether the object says how many replicas it wants.
 fn of(scale: &Scale, object: &Object) -> Result<(Object, bool), Status> {

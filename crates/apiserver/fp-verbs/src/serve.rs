@@ -4,8 +4,10 @@ use fp_base::url::ResourcePath;
 use fp_object::status::{About, Status};
 use fp_schema::{Origin, ResourceInfo, Sub, VersionInfo};
 
-use crate::authorize::Verb;
-use crate::request::{Answer, Request, Response};
+use crate::authorize::Authorized;
+use crate::namespace::is_namespace;
+use crate::request::{Request, Verb};
+use crate::response::{Answer, Response};
 use crate::status::no_such_method;
 use crate::surface::{Resolved, Surface};
 use crate::target::Target;
@@ -13,7 +15,7 @@ use crate::update::sub_of;
 use crate::{create, delete, get, list, patch, reviews, scale, update, watch};
 
 /// Answers a resource request.
-pub async fn serve(surface: &Surface, request: &Request) -> Answer {
+pub async fn serve(surface: &Surface, request: &Request, _: Authorized) -> Answer {
     let mut warnings = Vec::new();
     let result = route(surface, request, &mut warnings).await;
     Answer { result, warnings }
@@ -89,7 +91,7 @@ fn namespace<'a>(
 ) -> Result<&'a str, Status> {
     let namespace = path.namespace.as_deref();
     // `namespaces/x` is a request within namespace x for authorization only.
-    if delete::is_namespace(info) && (namespace.is_none() || namespace == path.name.as_deref()) {
+    if is_namespace(info) && (namespace.is_none() || namespace == path.name.as_deref()) {
         return Ok("");
     }
     match namespace {
@@ -162,7 +164,7 @@ async fn dispatch(
     }
     match verb {
         Verb::Get => get::get(target, query).await,
-        Verb::List => list::list(target, query, warnings).await,
+        Verb::List => list::list(target, query, warnings).await.map(Response::List),
         Verb::Watch => watch::watch(target, query).await,
         Verb::Create if named => Err(no_such_method(target.info, target.name)),
         Verb::Create if target.info.strategy.is_some_and(|s| s.virtual_only) => {

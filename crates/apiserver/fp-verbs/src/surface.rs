@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
 use fp_informer::ObjectKey;
 use fp_schema::ResourceInfo;
-use fp_schema::resource::Webhook;
-use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 pub use crate::conversion::memo::Memo as Converted;
+use crate::outbound::Outbound;
 use crate::pool::Pool;
 use crate::turns::Turns;
 
@@ -27,16 +25,6 @@ pub struct Surface {
     /// Turns of writers that have had a conflict, by object.
     pub writers: Arc<Turns<(Gr, ObjectKey)>>,
     pub pool: Arc<Pool>,
-}
-
-/// Posts JSON to a webhook that a user has named: the answer's code and body, or why there is none.
-pub type Outbound =
-    Arc<dyn Fn(Arc<Webhook>, Bytes) -> BoxFuture<'static, Result<Reply, String>> + Send + Sync>;
-
-/// A webhook's answer.
-pub struct Reply {
-    pub code: u16,
-    pub body: Bytes,
 }
 
 /// Where a path leads.

@@ -11,9 +11,9 @@ use fp_object::status::{About, Status};
 use fp_registry::Place;
 use fp_schema::{ResourceInfo, Sub, VersionInfo};
 
-use crate::Surface;
 use crate::memory::{self, Share};
-use crate::request::View;
+use crate::surface::Surface;
+use crate::view::View;
 use crate::{status, view};
 
 /// kcp's annotation on objects of a metadata read across clusters: the apiVersion each has.

@@ -18,8 +18,10 @@ use fp_schema::Sub;
 
 use crate::body::{self, Expected};
 use crate::fields::{self, Author};
+use crate::namespace::{has_spec_finalizers, is_namespace};
 use crate::options::{WriteKind, WriteOptions};
-use crate::request::{Request, Response};
+use crate::request::Request;
+use crate::response::Response;
 use crate::rounds::{Round, Rounds};
 use crate::status::{OPTIMISTIC_LOCK, from_registry};
 use crate::target::Target;
@@ -337,13 +339,8 @@ fn before_update(write: &Write<'_>, object: &mut Object, old: &Object) {
 pub fn goes_with_update(target: Target<'_>, object: &Object, old: &Object) -> bool {
     let grace =
         old.at(&["metadata", "deletionGracePeriodSeconds"]).and_then(Value::as_i64).unwrap_or(0);
-    let held = crate::delete::is_namespace(target.info) && has_spec_finalizers(object);
+    let held = is_namespace(target.info) && has_spec_finalizers(object);
     old.is_deleting() && grace == 0 && object.finalizers().is_empty() && !held
-}
-
-/// `spec.finalizers` of a namespace.
-pub fn has_spec_finalizers(namespace: &Object) -> bool {
-    namespace.at(&["spec", "finalizers"]).and_then(Value::as_array).is_some_and(|l| !l.is_empty())
 }
 
 async fn remove(write: &Write<'_>, object: Object, entry: &Entry) -> Result<Round<Done>, Status> {

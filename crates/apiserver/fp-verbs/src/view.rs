@@ -14,9 +14,40 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_schema::{Convert, ResourceInfo, VersionInfo};
 
+use crate::conversion::memo::Memo as Converted;
 use crate::conversion::{self, version_of};
-use crate::request::{Content, View};
-use crate::surface::{Converted, Outbound};
+use crate::outbound::Outbound;
+
+/// An object in the version that was asked for.
+#[derive(Clone)]
+pub struct View {
+    pub info: Arc<ResourceInfo>,
+    pub version: Arc<str>,
+    pub content: Content,
+}
+
+#[derive(Clone)]
+pub enum Content {
+    /// An entry whose bytes are right as they are for this version.
+    Entry(Arc<Entry>),
+    /// A body made for this answer (converted, dry run, reviews, scale).
+    Object(Arc<Object>),
+}
+
+/// What goes down a watch.
+#[derive(Clone)]
+pub enum WatchEvent {
+    Added(View),
+    Modified(View),
+    Deleted(View),
+    /// `initial_events_end` carries Kubernetes' annotation.
+    Bookmark {
+        revision: fp_base::Revision,
+        initial_events_end: bool,
+    },
+    /// The last one: a Status.
+    Error(Status),
+}
 
 /// The entries in `version`, by their bytes where they are right. `converted`: webhooks are asked
 /// only for what it does not have.

@@ -15,10 +15,12 @@ use tokio::time::Instant;
 use crate::lens::Lens;
 use crate::memory::{OBJECT_FACTOR, Share};
 use crate::options::ListOptions;
-use crate::request::{Query, Response, WatchAnswer, WatchEvent, WatchEvents};
+use crate::request::Query;
+use crate::response::{Response, WatchAnswer, WatchEvents};
 use crate::select::Selection;
 use crate::status::{from_registry, too_new, watch_expired};
 use crate::target::Target;
+use crate::view::WatchEvent;
 
 /// Steps up to this size do not count as large requests.
 const UNPAID_BYTES_MAX: usize = 64 << 10;

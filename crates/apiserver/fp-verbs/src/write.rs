@@ -16,9 +16,9 @@ use fp_registry::Guard;
 use fp_schema::{Sub, VersionInfo};
 
 use crate::fields::Author;
-use crate::request::View;
 use crate::target::Target;
-use crate::{status, view};
+use crate::view::View;
+use crate::{replicas, status, view};
 
 /// The most owner references of an object. Kubernetes has no limit, but every reference is work for
 /// the garbage collector. Stored objects that have more keep them.
@@ -239,7 +239,7 @@ impl Write<'_> {
         if let Some(schema) = &target.version.schema {
             errors.extend(schema.validate(object, None, &mut Vec::new()));
         }
-        errors.extend(crate::scale::validate(target.version, object, true));
+        errors.extend(replicas::validate(target.version, object, true));
         errors
     }
 
@@ -310,7 +310,7 @@ impl Write<'_> {
                 }
             }
         }
-        errors.extend(crate::scale::validate(target.version, object, !status_only));
+        errors.extend(replicas::validate(target.version, object, !status_only));
         errors
     }
 

@@ -15,13 +15,12 @@ use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
-use super::Share;
 use crate::pool::part_of_cores;
 
 /// A request that holds this much works in steps that may take long.
 pub(super) const LONG_WORK_BYTES: usize = 512 << 10;
 /// A step that uses more CPU time than this is long.
-const LONG_STEP: Duration = Duration::from_millis(8);
+pub(super) const LONG_STEP: Duration = Duration::from_millis(8);
 /// After a step that took longer by the clock, every step is measured, after others a sample.
 const SUSPICIOUS_STEP: Duration = Duration::from_millis(40);
 /// How long a long step waits for long steps of other users.
@@ -75,33 +74,30 @@ impl Pace {
             *self.latest.lock() = Some(Latest { ended: Instant::now(), took, is_long });
         }
     }
-}
 
-impl Share {
-    fn expected(&self) -> Expected {
-        match self.held.lock().bytes() {
-            LONG_WORK_BYTES.. => Expected::Long,
-            _ => self.of_user.pace.expected(),
-        }
+    /// Whether the next step of a request that holds this much memory may take long.
+    pub(super) fn works_long(&self, held_bytes: usize) -> bool {
+        self.expected_of(held_bytes) == Expected::Long
     }
 
-    /// Whether a step of the request may take long.
-    pub(super) fn works_long(&self) -> bool {
-        self.expected() == Expected::Long
+    fn expected_of(&self, held_bytes: usize) -> Expected {
+        if held_bytes >= LONG_WORK_BYTES { Expected::Long } else { self.expected() }
     }
 
-    /// Does the work of the request in steps. A step that may take long leaves the other tasks of
-    /// its thread to another thread. Few such steps run at once, so that other requests find a
-    /// core.
-    pub async fn work<T>(&self, mut work: Pin<&mut impl Future<Output = T>>) -> T {
-        let pace = &self.of_user.pace;
+    /// Runs `work` step by step. Long steps of all users take turns through `long_steps`.
+    pub(super) async fn work<T>(
+        &self,
+        long_steps: &Semaphore,
+        held_bytes: impl Fn() -> usize,
+        mut work: Pin<&mut impl Future<Output = T>>,
+    ) -> T {
         loop {
-            let expected = self.expected();
+            let expected = self.expected_of(held_bytes());
             let turn = match expected {
                 Expected::Long => {
-                    let of_user = pace.long.acquire().await;
+                    let of_user = self.long.acquire().await;
                     // Some work has no budget.
-                    Some((of_user, timeout(TURN_WAIT, self.memory.long_steps.acquire()).await))
+                    Some((of_user, timeout(TURN_WAIT, long_steps.acquire()).await))
                 }
                 Expected::Short | Expected::Unclear => None,
             };
@@ -118,7 +114,7 @@ impl Share {
             drop(turn);
             let took = began.elapsed();
             if took > LONG_STEP {
-                pace.note(
+                self.note(
                     took,
                     used.is_some_and(|used| cpu_time().saturating_sub(used) > LONG_STEP),
                 );
@@ -138,7 +134,7 @@ fn is_in_sample() -> bool {
 }
 
 /// The CPU time of the current thread.
-fn cpu_time() -> Duration {
+pub(super) fn cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
 }
@@ -159,53 +155,4 @@ async fn woken() {
         false => Poll::Pending,
     })
     .await;
-}
-
-#[cfg(test)]
-mod tests {
-    use std::pin::pin;
-    use std::sync::Arc;
-
-    use fp_auth::User;
-
-    use super::super::Memory;
-    use super::*;
-
-    /// Does a step that waits until another task has run on the one thread there is.
-    async fn work_beside_others(share: Share) {
-        let (began, begun) = tokio::sync::oneshot::channel();
-        let (other, wait) = std::sync::mpsc::channel();
-        let step = tokio::spawn(async move {
-            let work = async move {
-                began.send(()).expect("the test waits");
-                wait.recv_timeout(Duration::from_secs(10))
-            };
-            share.work(pin!(work)).await
-        });
-        begun.await.expect("the step begins");
-        tokio::spawn(async move { other.send(()) });
-        step.await.expect("no panic").expect("the other task runs meanwhile");
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_long_step_delays_no_other_task() {
-        let memory = Arc::<Memory>::default();
-        let large = memory.share(&User::new("alice", &[]));
-        large.cover(LONG_WORK_BYTES).await.expect("free");
-        work_beside_others(large).await;
-
-        let small = memory.share(&User::new("bob", &[]));
-        // The first step only raises a suspicion, which a measured one confirms.
-        for _ in 0..1000 {
-            if small.works_long() {
-                break;
-            }
-            let busy = async {
-                let end = cpu_time() + 2 * LONG_STEP;
-                while cpu_time() < end {}
-            };
-            small.work(pin!(busy)).await;
-        }
-        work_beside_others(small).await;
-    }
 }

@@ -12,8 +12,8 @@ use fp_schema::Scale;
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use super::keys;
 use crate::fields::refused;
+use crate::replicas::keys;
 use crate::target::Target;
 
 /// `autoscaling/v1` Scale.

@@ -6,7 +6,7 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::Sub;
 use fp_verbs::local::At;
-use fp_verbs::request::Response;
+use fp_verbs::response::Response;
 use serde_json::json;
 
 use crate::server::{Server, object, show};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use expect_test::{Expect, expect};
 use fp_object::{Object, Value};
 use fp_store::memory::MemoryStore;
-use fp_verbs::surface::{Outbound, Reply};
+use fp_verbs::outbound::{Outbound, Reply};
 use parking_lot::Mutex;
 use serde_json::json;
 

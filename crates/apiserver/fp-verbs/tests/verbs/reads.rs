@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 use fp_verbs::list::List;
-use fp_verbs::request::Response;
+use fp_verbs::response::Response;
 
 use crate::server::{Server, show};
 use crate::{check, check_on};

@@ -15,13 +15,13 @@ use fp_object::status::{About, Status};
 use fp_object::{Object, Value};
 use fp_registry::store::StoreBackend;
 use fp_schema::{Origin, ResourceInfo, Segment, crd};
-use fp_verbs::authorize::{self, Verb};
+use fp_verbs::authorize;
 use fp_verbs::list::List;
 use fp_verbs::memory::Memory;
-use fp_verbs::request::{
-    Answer, Content, Media, Method, Request, Response, View, WatchAnswer, WatchEvent,
-};
-use fp_verbs::surface::Outbound;
+use fp_verbs::outbound::Outbound;
+use fp_verbs::request::{Media, Method, Request, Verb};
+use fp_verbs::response::{Answer, Response, WatchAnswer};
+use fp_verbs::view::{Content, View, WatchEvent};
 use fp_verbs::{Directory, LocalClient, Located, Resolved, Resolver, Surface, serve};
 use futures_util::FutureExt;
 
@@ -255,7 +255,6 @@ impl Server {
                 Err(status) => return Answer { result: Err(status), warnings: Vec::new() },
             };
         let request = Request {
-            authorized,
             share: Arc::<Memory>::default().share(&user),
             user,
             scope,
@@ -268,7 +267,7 @@ impl Server {
             user_agent: "test".into(),
             deep_sar: false,
         };
-        serve(&self.surface, &request).await
+        serve(&self.surface, &request, authorized).await
     }
 
     /// The answer as text: code, warnings, body without what is random.

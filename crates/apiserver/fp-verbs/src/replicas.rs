@@ -1,0 +1,50 @@
+//! The fields of an object that its scale subresource refers to.
+
+use fp_object::Object;
+use fp_object::field::FieldError;
+use fp_object::meta::Meta;
+use fp_schema::VersionInfo;
+
+/// `.spec.replicas` as keys.
+pub fn keys(path: &str) -> Vec<&str> {
+    path.trim_start_matches('.').split('.').collect()
+}
+
+/// Checks what a scale subresource's paths point at. `spec` is false for a status update.
+pub fn validate(version: &VersionInfo, object: &Object, spec: bool) -> Vec<FieldError> {
+    let Some(scale) = &version.scale else { return Vec::new() };
+    let mut errors = Vec::new();
+    let mut count = |path: &str| {
+        let value = match object.at(&keys(path)) {
+            None => return,
+            Some(value) => value,
+        };
+        match value.as_i64() {
+            None => {
+                let detail =
+                    format!("{path} accessor error: {value} is of the wrong type, expected int64");
+                errors.push(FieldError::invalid(path, 0, detail));
+            }
+            Some(n) if n < 0 => {
+                errors.push(FieldError::invalid(path, n, "should be a non-negative integer"))
+            }
+            Some(n) if n > i64::from(i32::MAX) => {
+                let detail = format!("should be less than or equal to {}", i32::MAX);
+                errors.push(FieldError::invalid(path, n, detail));
+            }
+            Some(_) => {}
+        }
+    };
+    if spec {
+        count(&scale.spec_replicas);
+    }
+    count(&scale.status_replicas);
+    if let Some(path) = &scale.label_selector
+        && let Some(value) = object.at(&keys(path)).filter(|v| !v.is_string())
+    {
+        let detail =
+            format!("{path} accessor error: {value} is of the wrong type, expected string");
+        errors.push(FieldError::invalid(path, "", detail));
+    }
+    errors
+}
