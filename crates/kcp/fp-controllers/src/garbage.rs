@@ -228,7 +228,8 @@ impl Collector {
     async fn settle(&self, kinds: &Kinds<'_>, dependent: &Found) -> Result<(), Status> {
         let object = dependent.entry.object();
         let references = plan::references(&object);
-        let known = self.0.owners.known(&dependent.entry.key.cluster, &references);
+        let cluster = &dependent.entry.key.cluster;
+        let known = self.0.owners.known(cluster, &references);
         let mut resources: HashMap<(&str, &str), Option<&Arc<ResourceInfo>>> = HashMap::new();
         let mut owners = Vec::with_capacity(references.len());
         let mut reading = Reading::default();
@@ -237,6 +238,10 @@ impl Collector {
             let info = resources.entry(kind).or_insert_with(|| kinds.of_owner(kind.0, kind.1));
             let at = info.and_then(|info| Some((info, key_of_owner(dependent, info, reference)?)));
             let state = match (at, known) {
+                // The owner's definition may have been deleted together with it.
+                (None, _) if info.is_none() && self.0.owners.is_gone(cluster, &reference.uid) => {
+                    Owner::Gone
+                }
                 (None, _) => Owner::Unknown,
                 (Some((info, key)), Some((place, owner)))
                     if place.table.gr == info.gr && place.key == key =>
@@ -248,7 +253,7 @@ impl Collector {
             owners.push((reference.uid.clone(), state));
         }
         let uid = object.uid();
-        let has_dependents = self.0.owners.has_dependents(&dependent.entry.key.cluster, uid);
+        let has_dependents = self.0.owners.has_dependents(cluster, uid);
         match verdict(&object, &owners, has_dependents) {
             Verdict::Keep => Ok(()),
             Verdict::LetGo(gone) => self.let_go(dependent, &gone).await,
