@@ -60,7 +60,13 @@ impl Plugin for ApiExportEndpointSlice {
         let text = |key: &str| object.text(&["spec", "export", key]).unwrap_or("");
         let (path, name) = (text("path"), text("name"));
         let may = match self.0.export_cluster(attributes.cluster, path) {
-            Some(cluster) => self.0.may_bind(attributes.user, &cluster, name).await,
+            Some(cluster) => {
+                // As in kcp, an export that is named by its path must exist.
+                let exists =
+                    || self.0.exports.get(fp_schema::CUSTOM_RESOURCES, &cluster, name).is_some();
+                (matches!(path, "" | "root") || exists())
+                    && self.0.may_bind(attributes.user, &cluster, name).await
+            }
             None => false,
         };
         if may {
