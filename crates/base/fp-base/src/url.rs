@@ -4,6 +4,8 @@
 //! What is not canonical (an encoded slash, a dot segment, an empty segment, a backslash, NUL, a
 //! second percent encoding) is refused, never redirected: `docs/guide` lists the forms.
 
+use std::borrow::Cow;
+
 use crate::cluster::ClusterPath;
 
 /// The longest request target that is read, in bytes.
@@ -26,6 +28,19 @@ pub enum ClusterRef {
     All,
     /// A name or a path; which of both, only a lookup tells when it has one segment.
     Path(ClusterPath),
+}
+
+impl ClusterRef {
+    /// Parses the cluster that [`split_cluster`] returns.
+    pub fn parse(cluster: Option<&str>) -> Result<Self, Error> {
+        match cluster {
+            None => Ok(Self::None),
+            Some("*") => Ok(Self::All),
+            Some(text) => ClusterPath::parse(text)
+                .map(Self::Path)
+                .map_err(|_| Error::Cluster(text.to_owned())),
+        }
+    }
 }
 
 /// A request target, taken apart and percent-decoded.
@@ -71,18 +86,41 @@ pub struct ResourcePath {
     pub subresource: Option<String>,
 }
 
+impl std::fmt::Display for ResourcePath {
+    /// Writes the path below the cluster, without the identity.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &*self.group {
+            "" => write!(f, "/api/{}", self.version)?,
+            group => write!(f, "/apis/{group}/{}", self.version)?,
+        }
+        self.namespace.iter().try_for_each(|namespace| write!(f, "/namespaces/{namespace}"))?;
+        write!(f, "/{}", self.resource)?;
+        self.name.iter().chain(&self.subresource).try_for_each(|segment| write!(f, "/{segment}"))
+    }
+}
+
 /// Takes a request target (origin form) apart.
 pub fn parse(target: &str) -> Result<Target, Error> {
+    let (decoded, query) = decode(target)?;
+    let (cluster, path) = split_cluster(&decoded);
+    let cluster = ClusterRef::parse(cluster)?;
+    Ok(Target { cluster, path: path.to_owned(), query: query.map(str::to_owned) })
+}
+
+/// Splits a request target into its decoded path and its query, which stays encoded.
+pub fn decode(target: &str) -> Result<(Cow<'_, str>, Option<&str>), Error> {
     if target.len() > TARGET_BYTES_MAX {
         return Err(Error::NotCanonical("longer than 1 MiB"));
     }
-    let (raw_path, query) = match target.split_once('?') {
-        Some((path, query)) => (path, Some(query.to_owned())),
-        None => (target, None),
-    };
-    let decoded = decode_path(raw_path)?;
-    let (cluster, path) = split_cluster(&decoded)?;
-    Ok(Target { cluster, path: path.to_owned(), query })
+    let (path, query) = target.split_once('?').map_or((target, None), |(p, q)| (p, Some(q)));
+    Ok((if is_plain(path) { path.into() } else { decode_path(path)?.into() }, query))
+}
+
+/// Whether a path is obviously canonical and needs no decoding.
+fn is_plain(path: &str) -> bool {
+    let is_special =
+        |pair: &[u8]| matches!(pair, [b'/', b'/' | b'.'] | [_, b'%' | b'\\' | 0..=0x1f | 0x7f]);
+    path.starts_with('/') && !path.as_bytes().windows(2).any(is_special)
 }
 
 fn decode_path(raw: &str) -> Result<String, Error> {
@@ -132,19 +170,11 @@ fn decode_segment(segment: &str) -> Result<String, Error> {
     String::from_utf8(bytes).map_err(|_| Error::NotCanonical("it is not UTF-8"))
 }
 
-fn split_cluster(path: &str) -> Result<(ClusterRef, &str), Error> {
-    let Some(rest) = path.strip_prefix("/clusters/") else {
-        return Ok((ClusterRef::None, path));
-    };
-    let (cluster, below) = match rest.find('/') {
-        Some(at) => (&rest[..at], &rest[at..]),
-        None => (rest, "/"),
-    };
-    if cluster == "*" {
-        return Ok((ClusterRef::All, below));
-    }
-    let path = ClusterPath::parse(cluster).map_err(|_| Error::Cluster(cluster.to_owned()))?;
-    Ok((ClusterRef::Path(path), below))
+/// Splits `/clusters/<cluster>` off a decoded path.
+pub fn split_cluster(path: &str) -> (Option<&str>, &str) {
+    let Some(rest) = path.strip_prefix("/clusters/") else { return (None, path) };
+    let (cluster, below) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+    (Some(cluster), below)
 }
 
 /// What `path` (below the cluster, from [`parse`]) names. Rules: apiserver's
