@@ -6,8 +6,8 @@
 //! Deliberately absent: retries, proxies, what is said.
 
 mod address;
-mod connect;
-mod roots;
+pub(crate) mod connect;
+pub(crate) mod roots;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -125,12 +125,12 @@ impl Dialer {
         if let Some(client) = self.clients.lock().get(ca_bundle) {
             return Ok(client.clone());
         }
-        let tls = roots::client_config(ca_bundle).map_err(Error::Authorities)?;
+        let tls = roots::client_config(ca_bundle, None).map_err(Error::Authorities)?;
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(IDLE_PER_HOST_MAX)
-            .build(Connector::new(Arc::new(tls), self.allowed.clone()));
+            .build(Connector::new(Arc::new(tls), Some(self.allowed.clone())));
         if ca_bundle.len() > AUTHORITIES_KEPT_MAX {
             return Ok(client);
         }
@@ -144,7 +144,7 @@ impl Dialer {
 }
 
 /// The innermost cause. hyper's own text is only "client error".
-fn root_cause(error: &dyn std::error::Error) -> String {
+pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

@@ -21,12 +21,14 @@ pub mod serve;
 mod stream;
 pub mod tls;
 mod unsent;
+mod upstream;
 
 pub use cutoff::BlocksConnection;
 pub use dial::Dialer;
 pub use listener::{BindOptions, Listener};
 pub use serve::{Drained, Serving, serve, serve_clear};
 pub use tls::{ClientCert, Peer, PemPair, Tls, TlsOptions};
+pub use upstream::Upstream;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -50,6 +52,10 @@ pub enum Error {
     },
     #[error("read {what} as PEM: {why}")]
     Pem { what: &'static str, why: String },
+    #[error("{0:?} is not an http:// or https:// URL")]
+    Url(String),
+    #[error("call {host}: {why}")]
+    Call { host: String, why: String },
     #[error("use the certificate and key: {0}")]
     Certificate(String),
     #[error("{0:?} is not a TLS cipher suite of this server")]

@@ -26,11 +26,12 @@ const ADDRESSES_MAX: usize = 4;
 #[derive(Clone)]
 pub struct Connector {
     tls: TlsConnector,
-    allowed: Arc<[Network]>,
+    /// `None` allows every address.
+    allowed: Option<Arc<[Network]>>,
 }
 
 impl Connector {
-    pub fn new(tls: Arc<ClientConfig>, allowed: Arc<[Network]>) -> Self {
+    pub fn new(tls: Arc<ClientConfig>, allowed: Option<Arc<[Network]>>) -> Self {
         Self { tls: tls.into(), allowed }
     }
 }
@@ -48,7 +49,7 @@ impl Service<Uri> for Connector {
 
     fn call(&mut self, uri: Uri) -> Connecting {
         let Self { tls, allowed } = self.clone();
-        Box::pin(async move { Socket::open(tls, &allowed, uri).await })
+        Box::pin(async move { Socket::open(tls, allowed.as_deref(), uri).await })
     }
 }
 
@@ -61,7 +62,7 @@ pin_project_lite::pin_project! {
 }
 
 impl Socket {
-    async fn open(tls: TlsConnector, allowed: &[Network], uri: Uri) -> io::Result<Self> {
+    async fn open(tls: TlsConnector, allowed: Option<&[Network]>, uri: Uri) -> io::Result<Self> {
         let host = uri.host().unwrap_or("").trim_matches(['[', ']']).to_owned();
         let port = uri.port_u16().unwrap_or(443);
         let tcp = connect(&host, port, allowed).await?;
@@ -74,12 +75,12 @@ impl Socket {
     }
 }
 
-async fn connect(host: &str, port: u16, allowed: &[Network]) -> io::Result<TcpStream> {
+async fn connect(host: &str, port: u16, allowed: Option<&[Network]>) -> io::Result<TcpStream> {
     let lookup = limited("lookup", tokio::net::lookup_host((host, port))).await;
     let addresses = lookup.map_err(|e| io::Error::new(e.kind(), format!("lookup {host}: {e}")))?;
     let mut last = None;
     for address in addresses.take(ADDRESSES_MAX) {
-        if !is_allowed(address.ip(), allowed) {
+        if allowed.is_some_and(|allowed| !is_allowed(address.ip(), allowed)) {
             let why = format!("dial tcp {address}: this address may not be called");
             last = Some(io::Error::new(ErrorKind::PermissionDenied, why));
             continue;

@@ -5,12 +5,14 @@ use std::sync::{Arc, OnceLock};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+use crate::tls::PemPair;
 
 /// Files in which systems keep their authorities, in Go's order (`crypto/x509/root_linux.go`).
 const SYSTEM_FILES: [&str; 6] = [
@@ -23,19 +25,29 @@ const SYSTEM_FILES: [&str; 6] = [
 ];
 
 /// The TLS of calls that trust `ca_bundle` (PEM), or the machine's authorities when it is empty.
-pub fn client_config(ca_bundle: &[u8]) -> Result<ClientConfig, String> {
+pub fn client_config(ca_bundle: &[u8], identity: Option<&PemPair>) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|e| e.to_string())?;
-    let mut config = if ca_bundle.is_empty() {
-        config.with_root_certificates(system()).with_no_client_auth()
+    let config = if ca_bundle.is_empty() {
+        config.with_root_certificates(system())
     } else {
         let (roots, named) = store(ca_bundle)?;
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let chains = chains.build().map_err(|e| e.to_string())?;
         let verifier = Arc::new(Named { named, chains });
-        config.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
+        config.dangerous().with_custom_certificate_verifier(verifier)
+    };
+    let mut config = match identity {
+        None => config.with_no_client_auth(),
+        Some(pair) => {
+            let chain: Result<_, _> = CertificateDer::pem_slice_iter(&pair.chain).collect();
+            let chain = chain.map_err(|e| format!("client certificate: {e}"))?;
+            let key =
+                PrivateKeyDer::from_pem_slice(&pair.key).map_err(|e| format!("client key: {e}"))?;
+            config.with_client_auth_cert(chain, key).map_err(|e| e.to_string())?
+        }
     };
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
