@@ -71,6 +71,23 @@ pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
     Ok((builder.root.unwrap_or(Value::Null), strict))
 }
 
+/// Reads a configuration file. As in Go, a field without a value counts as absent.
+pub fn decode_config<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, String> {
+    fn drop_nulls(value: &mut Value) {
+        match value {
+            Value::Array(items) => items.iter_mut().for_each(drop_nulls),
+            Value::Object(fields) => fields.retain(|_, field| {
+                drop_nulls(field);
+                !field.is_null()
+            }),
+            _ => {}
+        }
+    }
+    let (mut value, _) = decode_value(text).map_err(|error| error.to_string())?;
+    drop_nulls(&mut value);
+    serde_json::from_value(value).map_err(|error| error.to_string())
+}
+
 /// How much a node holds.
 #[derive(Clone, Copy, Default)]
 struct Size {

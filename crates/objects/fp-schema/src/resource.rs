@@ -132,6 +132,7 @@ pub struct Strategy {
 }
 
 /// One version of a resource.
+#[derive(Clone)]
 pub struct VersionInfo {
     pub name: Arc<str>,
     pub served: bool,
@@ -165,6 +166,7 @@ impl VersionInfo {
 }
 
 /// A resource. Shared by content: every workspace that binds an API holds the same one.
+#[derive(Clone)]
 pub struct ResourceInfo {
     pub gr: Gr,
     pub kind: Arc<str>,
