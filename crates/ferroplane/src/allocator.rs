@@ -6,8 +6,11 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use fp_profile::heap::Sampled;
+use mimalloc::MiMalloc;
+
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Sampled<MiMalloc> = Sampled(MiMalloc);
 
 /// How often a thread looks.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use fp_audit::Auditor;
 use fp_http::Server;
 use fp_net::Serving;
 use fp_store::Store;
@@ -24,6 +25,8 @@ const LAST: Duration = Duration::from_secs(2);
 
 /// How long the store may take to close when the process ends because something is broken.
 const CLOSE_MAX: Duration = Duration::from_secs(5);
+
+const AUDIT_FLUSH_MAX: Duration = Duration::from_secs(10);
 
 /// How long the controllers may take to finish what they are doing.
 const CONTROLLERS_END_MAX: Duration = Duration::from_secs(30);
@@ -80,6 +83,8 @@ pub struct Running {
     pub leading: Leading,
     pub pump: JoinHandle<()>,
     pub store: Arc<dyn Store>,
+    pub auditor: Option<Arc<Auditor>>,
+    pub usage_log: JoinHandle<()>,
 }
 
 impl Running {
@@ -97,6 +102,7 @@ impl Running {
     /// and clients are served sooner than if they were told to leave first.
     pub async fn give_up(self, why: String) -> anyhow::Error {
         let _ = timeout(CLOSE_MAX, self.store.close()).await;
+        flush(self.auditor).await;
         anyhow::Error::msg(why)
     }
 
@@ -122,7 +128,17 @@ impl Running {
         }
         self.pump.abort();
         self.store.close().await;
+        self.usage_log.abort();
+        flush(self.auditor).await;
         info!("stopped");
+    }
+}
+
+async fn flush(auditor: Option<Arc<Auditor>>) {
+    if let Some(auditor) = auditor
+        && timeout(AUDIT_FLUSH_MAX, auditor.flush()).await.is_err()
+    {
+        warn!("the last audit events could not be delivered");
     }
 }
 

@@ -1,5 +1,5 @@
 //! Guards that somebody relies on and that this version does not enforce: those that another
-//! program left in the store, and audit flags.
+//! program left in the store.
 //!
 //! A server that serves such an object and lets pass what it forbids is worse than none, so it does
 //! not start unless that was accepted. A store that kcp has just made holds none of these objects.
@@ -20,6 +20,7 @@ const NAMED_MAX: usize = 5;
 pub enum Kind {
     Admission,
     Quota,
+    /// Audit is enforced now. The value stays valid, because a roll reuses the previous flags.
     Audit,
 }
 

@@ -35,7 +35,7 @@ pub struct Duties {
     pub start_controllers: StartControllers,
     pub bootstrap: fp_kcp::bootstrap::Config,
     pub content: Content,
-    pub surface: Surface,
+    pub surface: Arc<Surface>,
 }
 
 impl Duties {

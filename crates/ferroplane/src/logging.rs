@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::sync::LazyLock;
 
+use opentelemetry_sdk::trace::SdkTracer;
 use parking_lot::Mutex;
 use serde_json::{Map, Value};
 use time::OffsetDateTime;
@@ -17,7 +18,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// How much is logged and how.
 pub struct Config {
     pub json: bool,
-    /// `-v`: 0 and 1 are warnings, 2 and 3 information, 4 and 5 debugging, more is everything.
+    /// `-v`: 0 and 1 are warnings, 2 information, 3 every request, 4 and 5 debugging, more is
+    /// everything.
     pub verbosity: u8,
     /// A person reads the terminal: only warnings, unless `-v` was given.
     pub quiet: bool,
@@ -25,6 +27,11 @@ pub struct Config {
 
 /// Sets the process's logger. Called once.
 pub fn init(config: &Config) {
+    init_with_tracer(config, None);
+}
+
+/// The same, and sends spans to a tracer. Without one, no spans are created.
+pub fn init_with_tracer(config: &Config, tracer: Option<SdkTracer>) {
     let most = match config.verbosity {
         _ if config.quiet => Level::WARN,
         0 | 1 => Level::WARN,
@@ -32,8 +39,16 @@ pub fn init(config: &Config) {
         4 | 5 => Level::DEBUG,
         _ => Level::TRACE,
     };
-    let layer = Lines { json: config.json, most };
-    tracing_subscriber::registry().with(layer).init();
+    let layer = Lines {
+        json: config.json,
+        most,
+        all_requests: config.verbosity >= 3,
+        spans: tracer.is_some(),
+    };
+    let spans = tracer.map(|tracer| {
+        tracing_opentelemetry::layer().with_tracer(tracer).with_location(false).with_threads(false)
+    });
+    tracing_subscriber::registry().with(spans).with(layer).init();
 }
 
 /// Lines that are held are let go when there are so many bytes of them.
@@ -83,6 +98,8 @@ fn print(lines: &[u8]) {
 struct Lines {
     json: bool,
     most: Level,
+    all_requests: bool,
+    spans: bool,
 }
 
 impl<S: Subscriber> Layer<S> for Lines {
@@ -90,6 +107,12 @@ impl<S: Subscriber> Layer<S> for Lines {
         // Libraries below us log their own lives at INFO and lower; only their warnings count.
         let ours =
             metadata.target().starts_with("fp_") || metadata.target().starts_with("ferroplane");
+        if metadata.is_span() {
+            return ours && self.spans;
+        }
+        if metadata.target() == fp_verbs::ALL_REQUESTS {
+            return self.all_requests;
+        }
         *metadata.level() <= if ours { self.most } else { self.most.min(Level::WARN) }
     }
 

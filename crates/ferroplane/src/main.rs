@@ -4,7 +4,9 @@
 mod address;
 mod admin;
 mod allocator;
+mod audit;
 mod bootstrap;
+mod config_file;
 mod content;
 mod ending;
 mod flags;
@@ -17,16 +19,18 @@ mod leading;
 mod logging;
 mod machine;
 mod manifest;
+mod metrics;
+mod mounts;
 mod options;
 mod progress;
 mod roll;
 mod root_dir;
-mod series;
 mod start;
 mod store;
 mod supervise;
 mod surface;
 mod threads;
+mod traces;
 mod version;
 
 use std::io::{IsTerminal, Write};
@@ -48,9 +52,9 @@ fn main() -> ExitCode {
     let matches = command(&called).get_matches_from(args);
     match matches.subcommand() {
         Some(("start", given)) if given.subcommand_matches("options").is_some() => {
-            let mut start = flags::command();
+            let mut start = flags::command().mut_args(|flag| flag.hide(false)).after_help(None);
             // `println!` would panic if a pager has closed the pipe.
-            let _ = writeln!(std::io::stdout(), "{}", start.render_long_help());
+            let _ = writeln!(std::io::stdout(), "{}", start.render_help());
             ExitCode::SUCCESS
         }
         Some(("start", given)) => {
@@ -114,11 +118,19 @@ fn start(given: &ArgMatches) -> ExitCode {
         Ok(parsed) => parsed,
         Err(error) => return fail(&error.into()),
     };
-    logging::init(&logging::Config {
+    if options.profiling {
+        fp_profile::heap::enable();
+    }
+    let exporter = match options.tracing_file.as_deref().map(traces::Exporter::start).transpose() {
+        Ok(exporter) => exporter,
+        Err(error) => return fail(&error),
+    };
+    let config = logging::Config {
         json: options.json_logs,
         verbosity: options.verbosity,
         quiet: std::io::stdout().is_terminal() && !options.verbose,
-    });
+    };
+    logging::init_with_tracer(&config, exporter.as_ref().map(traces::Exporter::tracer));
     // Who asks for details gets them as they come.
     if options.verbosity < DETAILS {
         logging::hold();

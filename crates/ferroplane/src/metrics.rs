@@ -1,34 +1,169 @@
-//! The series of `/metrics` that no other part of the program adds.
+//! The metrics that are read when they are scraped, and the log of the most expensive workspaces.
 
-use std::fmt::Write;
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
 
+use fp_base::ClusterScope;
+use fp_kcp::api::Phase;
+use fp_kcp::indexes::Indexes;
 use fp_registry::StoreBackend;
+use fp_verbs::Surface;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
+use prometheus::{Counter, Gauge, GaugeVec, Opts, Registry, Result};
+use tracing::info;
 
-/// What appends them to the page.
-pub fn source(backend: Arc<StoreBackend>) -> Arc<dyn Fn(&mut String) + Send + Sync> {
-    Arc::new(move |out| {
-        for (name, kind, help, value) in [
-            (
-                "ferroplane_controller_panics_total",
-                "counter",
-                "Passes of controllers that panicked; each is retried.",
-                fp_runtime::panics(),
-            ),
-            (
-                "ferroplane_observer_panics_total",
-                "counter",
-                "Changes at which an index or a controller's feed panicked; each is retried.",
-                backend.informer().n_panics(),
-            ),
-            (
-                "ferroplane_unreadable_objects",
-                "gauge",
-                "Stored objects that cannot be read; lists name them in a warning.",
-                backend.n_unreadable() as u64,
-            ),
-        ] {
-            let _ = writeln!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n{name} {value}");
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+const REPORTED_MAX: usize = 10;
+
+/// Adds the state of the shard and of the process to `/metrics`.
+pub fn register(shard: &'static str, backend: Arc<StoreBackend>, indexes: Indexes) -> Result<()> {
+    let started =
+        prometheus::register_gauge!("process_start_time_seconds", "When the server started.")?;
+    started.set(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+    prometheus::register(Box::new(State { shard, backend, indexes }))
+}
+
+pub async fn log_expensive_workspaces(surface: Arc<Surface>) {
+    loop {
+        tokio::time::sleep(REPORT_INTERVAL).await;
+        let top = surface.usage.take_top(REPORTED_MAX);
+        // The leader's Lease alone is not worth a line every minute.
+        if top.iter().all(|(scope, _)| scope.one().is_some_and(|cluster| cluster.is_system())) {
+            continue;
         }
-    })
+        for (rank, (scope, cost)) in (1..).zip(top) {
+            let cluster = scope.one().map_or("*", |cluster| cluster.as_str());
+            let workspace =
+                scope.one().and_then(|cluster| surface.directory.workspace_path(cluster));
+            let (busy_ms, requests) = (cost.busy.as_millis() as u64, cost.n_requests);
+            info!(
+                rank,
+                workspace,
+                cluster,
+                busy_ms,
+                requests,
+                "most expensive workspaces in the last minute"
+            );
+        }
+    }
+}
+
+struct State {
+    shard: &'static str,
+    backend: Arc<StoreBackend>,
+    indexes: Indexes,
+}
+
+/// The values of one scrape.
+#[derive(Default)]
+struct Scrape(Registry);
+
+impl Collector for State {
+    fn desc(&self) -> Vec<&Desc> {
+        Vec::new()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        let scrape = Scrape::default();
+        self.store(&scrape)
+            .and(self.workspaces(&scrape))
+            .and(process(&scrape))
+            .expect("valid metrics");
+        scrape.0.gather()
+    }
+}
+
+impl State {
+    fn store(&self, scrape: &Scrape) -> Result<()> {
+        let (informer, condition) = (self.backend.informer(), self.backend.condition());
+        let is_up = condition.store().and(condition.memory(informer.revision())).is_ok();
+        scrape.gauge(
+            "ferroplane_store_up",
+            "Whether the store takes writes and memory follows it.",
+            is_up.into(),
+        )?;
+        scrape.gauge(
+            "ferroplane_unreadable_objects",
+            "Stored objects that cannot be read.",
+            self.backend.n_unreadable() as f64,
+        )?;
+        scrape.counter(
+            "ferroplane_observer_panics_total",
+            "Changes at which an index panicked; each is retried.",
+            informer.n_panics() as f64,
+        )?;
+        let mut objects = BTreeMap::<_, u64>::new();
+        for table in informer.tables() {
+            let is_builtin = table.id().segment.is_empty();
+            let resource = if is_builtin { table.id().gr.to_string() } else { "other".into() };
+            *objects.entry(resource).or_default() += table.count(&ClusterScope::All, None);
+        }
+        scrape.by(Opts::new("apiserver_storage_objects", "Stored objects."), "resource", objects)
+    }
+
+    fn workspaces(&self, scrape: &Scrape) -> Result<()> {
+        let of_clusters = self.indexes.clusters.all().into_iter().map(|(_, facts)| facts.phase);
+        for (name, help, phases) in [
+            ("kcp_workspace_count", "Workspaces by phase.", self.indexes.paths.workspace_phases()),
+            ("kcp_logicalcluster_count", "Logical clusters by phase.", of_clusters.collect()),
+        ] {
+            let count = |phase: Phase| {
+                (phase.as_str(), phases.iter().filter(|p| **p == phase).count() as u64)
+            };
+            scrape.by(
+                Opts::new(name, help).const_label("shard", self.shard),
+                "phase",
+                Phase::ALL.map(count),
+            )?;
+        }
+        Ok(())
+    }
+}
+
+/// Reads `/proc` directly: the library's collector would add a large dependency for five numbers.
+fn process(scrape: &Scrape) -> Result<()> {
+    let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
+    scrape.counter(
+        "process_cpu_seconds_total",
+        "User and system time.",
+        cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9,
+    )?;
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let bytes = |field| {
+        let kib = status.lines().find_map(|line| line.strip_prefix(field)?.strip_suffix("kB"));
+        kib.and_then(|kib| kib.trim().parse().ok()).unwrap_or(f64::NAN) * 1024.0
+    };
+    scrape.gauge("process_resident_memory_bytes", "Resident memory.", bytes("VmRSS:"))?;
+    scrape.gauge("process_virtual_memory_bytes", "Virtual memory.", bytes("VmSize:"))?;
+    let n_open = std::fs::read_dir("/proc/self/fd").map_or(f64::NAN, |fds| fds.count() as f64);
+    scrape.gauge("process_open_fds", "Open file descriptors.", n_open)
+}
+
+impl Scrape {
+    fn gauge(&self, name: &str, help: &str, value: f64) -> Result<()> {
+        let gauge = Gauge::new(name, help)?;
+        gauge.set(value);
+        self.0.register(Box::new(gauge))
+    }
+
+    fn counter(&self, name: &str, help: &str, value: f64) -> Result<()> {
+        let counter = Counter::new(name, help)?;
+        counter.inc_by(value);
+        self.0.register(Box::new(counter))
+    }
+
+    fn by(
+        &self,
+        opts: Opts,
+        label: &str,
+        values: impl IntoIterator<Item = (impl AsRef<str>, u64)>,
+    ) -> Result<()> {
+        let gauges = GaugeVec::new(opts, &[label])?;
+        for (key, value) in values {
+            gauges.with_label_values(&[key.as_ref()]).set(value as f64);
+        }
+        self.0.register(Box::new(gauges))
+    }
 }

@@ -8,7 +8,9 @@ use fp_kcp::admission::sizes::SizeLimits;
 use fp_net::dial::{Network, NotANetwork};
 use fp_store_etcd::Servers;
 use fp_store_sql::{Dsn, TlsFiles, shown_dsn};
+use fp_verbs::fairness::{self, Limits};
 
+use crate::audit::AuditOptions;
 use crate::ending::Ending;
 use crate::flags::{Error, Given};
 use crate::{gates, guards, machine};
@@ -87,6 +89,13 @@ pub struct Options {
     pub ending: Ending,
     /// Of HTTP/2 requests, the part whose clients are asked to connect anew.
     pub goaway_chance: f64,
+    /// `None`: fairness is off.
+    pub fairness: Option<Limits>,
+    pub audit: Option<AuditOptions>,
+    pub run_virtual_workspaces: bool,
+    pub mapping_file: Option<PathBuf>,
+    pub tracing_file: Option<PathBuf>,
+    pub profiling: bool,
     pub json_logs: bool,
     pub verbosity: u8,
     /// `-v` was given: logs go to the terminal too.
@@ -150,6 +159,12 @@ impl Options {
             election: election(given)?,
             ending: Ending::from_flags(given)?,
             goaway_chance: goaway_chance(given)?,
+            fairness: fairness(given)?,
+            audit: AuditOptions::from_flags(given, &mut warnings)?,
+            run_virtual_workspaces: given.bool("run-virtual-workspaces", true)?,
+            mapping_file: given.set("miniproxy-mapping-file").map(PathBuf::from),
+            tracing_file: given.set("tracing-config-file").map(PathBuf::from),
+            profiling: given.bool("profiling", false)?,
             json_logs: json_logs(given)?,
             verbosity: given.number("v", 2)?,
             verbose: given.text("v").is_some(),
@@ -295,6 +310,29 @@ fn sizes(given: &Given<'_>) -> Result<SizeLimits, Error> {
         of_workspace: given.number::<u64>("max-workspace-mib", 1024)?.saturating_mul(1 << 20),
         of_all: given.number("max-total-mib", of_all)?.saturating_mul(1 << 20),
     })
+}
+
+fn fairness(given: &Given<'_>) -> Result<Option<Limits>, Error> {
+    const MAX: usize = 1_000_000;
+    let within = |flag, default, range: std::ops::RangeInclusive<usize>| match given
+        .number(flag, default)?
+    {
+        n if range.contains(&n) => Ok(n),
+        n => Err(Error::value(
+            flag,
+            n.to_string(),
+            format!("must be between {} and {}", range.start(), range.end()),
+        )),
+    };
+    let limits = Limits {
+        seats: within("max-requests-inflight", fairness::SEATS, 1..=MAX)?,
+        admin_seats: within("fairness-admin-seats", fairness::ADMIN_SEATS, 0..=MAX)?,
+        flow_seats: within("fairness-flow-seats", fairness::FLOW_SEATS, 1..=MAX)?,
+        flow_queue: within("fairness-flow-queue", fairness::FLOW_QUEUE, 0..=MAX)?,
+        queue_wait: given.duration("fairness-queue-wait", fairness::QUEUE_WAIT)?,
+        flow_cpu_percent: within("fairness-flow-cpu-percent", fairness::FLOW_CPU_PERCENT, 1..=100)?,
+    };
+    Ok(given.bool("enable-priority-and-fairness", true)?.then_some(limits))
 }
 
 fn outbound_networks(given: &Given<'_>) -> Result<Vec<Network>, Error> {
@@ -562,7 +600,7 @@ mod tests {
         );
         check(
             &["--audit-policy-file=/p"],
-            "--audit-policy-file asks for audit logging, which is not available in this version of Ferroplane: leave it out, or accept that nothing is logged with --accept-unenforced=audit",
+            r#"Embedded 6443 ["admin", "workspace-types"] no audit events are recorded without --audit-log-path or --audit-webhook-config-file"#,
         );
         check(
             &["--shard-name=other"],

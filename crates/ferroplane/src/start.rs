@@ -30,13 +30,16 @@ use tracing::warn;
 
 use crate::address::{self, Urls};
 use crate::admin::{self, Accounts};
+use crate::audit::AuditOptions;
 use crate::content::Content;
 use crate::ending::{Ending, Running, stop_signals};
 use crate::leading::{Duties, IDENTITY, Leading, StartControllers};
 use crate::options::{Options, StoreChoice};
 use crate::progress::Progress;
 use crate::root_dir::{self, RootDir};
-use crate::{bootstrap, guards, issuer, keys, logging, series, surface, threads, version};
+use crate::{
+    bootstrap, guards, issuer, keys, logging, metrics, mounts, surface, threads, traces, version,
+};
 
 /// A start that takes longer than this no longer holds its log back.
 const HOLD_MAX: Duration = Duration::from_secs(10);
@@ -87,6 +90,7 @@ async fn serve(
     let tls = tls_options(options, &pair)?;
     let tls = Arc::new(Tls::new(&tls).with_context(|| tls_files(options))?);
     let accounts = accounts(options, root)?;
+    let auditor = options.audit.as_ref().map(AuditOptions::start).transpose()?;
     progress.step("Keys and certificates");
 
     let connections_max = std::env::var(MAX_CONNECTIONS).ok().map(|n| n.parse()).transpose();
@@ -128,10 +132,14 @@ async fn serve(
         &indexes,
         options.allow_paths.clone(),
         address::outbound_networks(options, &urls),
+        auditor.clone(),
     );
     let ready = Arc::new(AtomicBool::new(false));
     let server = Server::new(fp_http::Config {
-        surface: surface.clone(),
+        mounts: mounts::table(options, &surface, &informer, &indexes)?,
+        fairness: options.fairness,
+        join_trace: options.tracing_file.is_some().then_some(traces::join),
+        profiling: options.profiling,
         authenticator: authenticator(options, accounts.as_ref())?,
         health: health(&backend, &ready),
         version: version::document(),
@@ -141,7 +149,8 @@ async fn serve(
         goaway_chance: options.goaway_chance,
         stays_ready: options.ending.leaves_idle_connections(),
     });
-    server.metrics().add_source(series::source(backend.clone()));
+    metrics::register(SHARD, backend.clone(), indexes.clone())?;
+    let usage_log = background.spawn(metrics::log_expensive_workspaces(surface.clone()));
     starting.finish(server.clone());
     let root_ca = root_ca(options, &pair)?;
     let duties = Arc::new(Duties {
@@ -162,7 +171,7 @@ async fn serve(
     });
 
     let elected = leading.is_elected();
-    let mut running = Running { serving, server, leading, pump, store };
+    let mut running = Running { serving, server, leading, pump, store, auditor, usage_log };
     let mut stop = stop_signals()?;
     let client = duties.server_client();
     let bootstrapping = pin!(async {

@@ -36,7 +36,8 @@ pub fn wire(
     indexes: &Indexes,
     allow_paths: Vec<String>,
     outbound_networks: Vec<Network>,
-) -> Surface {
+    auditor: Option<Arc<fp_audit::Auditor>>,
+) -> Arc<Surface> {
     let authorizer: Arc<dyn Authorizer> = Arc::new(Union(vec![
         Arc::new(AllowGroups(vec![MASTERS.into()])),
         Arc::new(AllowPaths(allow_paths)),
@@ -58,7 +59,7 @@ pub fn wire(
     let mut plugins = admission::plugins(&readers);
     let role_rules = role_rules(indexes.rbac.clone());
     plugins.push(Arc::new(RbacEscalation { authorizer: authorizer.clone(), role_rules }));
-    Surface {
+    Arc::new(Surface {
         directory: indexes.paths.clone(),
         resolver: indexes.tiers.clone(),
         authorizer,
@@ -68,7 +69,10 @@ pub fn wire(
         converted: Arc::default(),
         writers: Arc::default(),
         pool,
-    }
+        gate: None,
+        auditor,
+        usage: Arc::default(),
+    })
 }
 
 /// Calls of webhooks that users name. `allowed` are the internal networks that they may be in.

@@ -39,7 +39,7 @@ struct Warrant {
 
 impl From<Warrant> for User {
     fn from(w: Warrant) -> Self {
-        User { name: w.user, uid: w.uid, groups: w.groups, extra: w.extra, impersonator: None }
+        User { name: w.user, uid: w.uid, groups: w.groups, extra: w.extra, ..User::default() }
     }
 }
 
@@ -175,20 +175,24 @@ fn prefixed_to(user: &User, prefix: &str, depth: usize) -> User {
         uid: user.uid.clone(),
         groups: user.groups.iter().map(|g| format!("{prefix}{g}")).collect(),
         extra: user.extra.clone(),
-        impersonator: None,
+        ..User::default()
     };
     if let Some(warrants) = out.extra.remove(WARRANT)
         && depth < WARRANT_DEPTH_MAX
     {
         let again = |text: &String| {
-            let warrant = serde_json::from_str::<Warrant>(text).ok()?;
-            let User { name, uid, groups, extra, .. } =
-                prefixed_to(&warrant.into(), prefix, depth + 1);
-            serde_json::to_string(&Warrant { user: name, groups, extra, uid }).ok()
+            let parsed = serde_json::from_str::<Warrant>(text).ok()?;
+            Some(warrant(prefixed_to(&parsed.into(), prefix, depth + 1)))
         };
         out.extra.insert(WARRANT.into(), warrants.iter().filter_map(again).collect());
     }
     out
+}
+
+/// A value for [`WARRANT`] that adds the permissions of `user`.
+pub fn warrant(user: User) -> String {
+    let User { name, uid, groups, extra, .. } = user;
+    serde_json::to_string(&Warrant { user: name, groups, extra, uid }).expect("it only has strings")
 }
 
 /// The groups of everyone the caller counts as.

@@ -8,10 +8,12 @@ pub mod rbac;
 pub mod rules;
 pub mod union;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use fp_base::ClusterScope;
+use fp_base::{ClusterName, ClusterScope};
 
 /// A caller (`authentication/user.Info`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +23,10 @@ pub struct User {
     pub groups: Vec<String>,
     pub extra: BTreeMap<String, Vec<String>>,
     /// The caller who impersonates this user. Not set for callers in `system:masters`.
-    pub impersonator: Option<std::sync::Arc<User>>,
+    pub impersonator: Option<Arc<User>>,
+    /// The cluster in which a virtual workspace has authorized the request in place of RBAC. No
+    /// credential or header can set this.
+    pub attested_in: Option<ClusterName>,
 }
 
 /// The group every authenticated caller is in.
@@ -110,19 +115,35 @@ pub struct Verdict {
     pub reason: String,
     /// What else may be told to the refused caller; clients that parse the reason never see it.
     pub hint: &'static str,
+    /// The checks that led to the decision, in order. They are for the operator, never the caller.
+    pub checks: Vec<Check>,
+    /// The user that the request continues as, if a virtual workspace chooses another one.
+    pub acts_as: Option<Arc<User>>,
+}
+
+/// One check of an authorizer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Check {
+    /// The name in audit annotations, such as `02-content`.
+    pub name: &'static str,
+    pub reason: Cow<'static, str>,
 }
 
 impl Verdict {
+    pub fn new(decision: Decision, reason: impl Into<String>) -> Self {
+        Self { decision, reason: reason.into(), hint: "", checks: Vec::new(), acts_as: None }
+    }
+
     pub fn allow(reason: impl Into<String>) -> Self {
-        Self { decision: Decision::Allow, reason: reason.into(), hint: "" }
+        Self::new(Decision::Allow, reason)
     }
 
     pub fn deny(reason: impl Into<String>) -> Self {
-        Self { decision: Decision::Deny, reason: reason.into(), hint: "" }
+        Self::new(Decision::Deny, reason)
     }
 
     pub fn no_opinion(reason: impl Into<String>) -> Self {
-        Self { decision: Decision::NoOpinion, reason: reason.into(), hint: "" }
+        Self::new(Decision::NoOpinion, reason)
     }
 
     pub fn with_hint(self, hint: &'static str) -> Self {

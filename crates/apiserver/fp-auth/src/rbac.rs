@@ -200,6 +200,16 @@ impl Rbac {
         reason
     }
 
+    /// Like [`Rbac::allowed_by`], without the cost of describing the binding.
+    pub fn allows(&self, sources: Sources<'_>, at: &ClusterName, asked: &Attributes<'_>) -> bool {
+        let mut is_allowed = false;
+        self.visit(sources, asked.user, at, asked.namespace, &mut |_, rule| {
+            is_allowed |= rules::allows(rule, asked);
+            !is_allowed
+        });
+        is_allowed
+    }
+
     /// The rules that apply to `user`, and whether these are all.
     pub fn rules(
         &self,

@@ -14,7 +14,7 @@ pub struct Union(pub Vec<Arc<dyn Authorizer>>);
 impl Authorizer for Union {
     async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
         let mut reasons: Vec<String> = Vec::new();
-        let mut hint = "";
+        let (mut hint, mut checks) = ("", Vec::new());
         for authorizer in &self.0 {
             let verdict = authorizer.authorize(attributes).await;
             if verdict.decision != Decision::NoOpinion {
@@ -23,11 +23,12 @@ impl Authorizer for Union {
             if hint.is_empty() {
                 hint = verdict.hint;
             }
+            checks.extend(verdict.checks);
             if !verdict.reason.is_empty() {
                 reasons.push(verdict.reason);
             }
         }
-        Verdict::no_opinion(reasons.join(", ")).with_hint(hint)
+        Verdict { hint, checks, ..Verdict::no_opinion(reasons.join(", ")) }
     }
 
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use fp_builtin::tables::meta;
 use fp_object::status::Status;
 use fp_object::{Value, proto};
+use fp_verbs::memory::Share;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, HeaderName, RETRY_AFTER,
     USER_AGENT, VARY, WARNING, X_CONTENT_TYPE_OPTIONS,
 };
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 
 use crate::body::Body;
@@ -18,6 +20,9 @@ use crate::negotiate::{JSON, PROTOBUF, Refusal, YAML};
 
 /// All warnings of one answer together (apiserver's `truncateAtTotalRunes`).
 const WARNING_BYTES_MAX: usize = 4 << 10;
+
+/// The most memory that one response is charged. Anything larger is a document that readers share.
+const COVERED_BYTES_MAX: usize = 4 << 20;
 
 /// Names the request in logs; the client may choose it.
 pub const AUDIT_ID: HeaderName = HeaderName::from_static("audit-id");
@@ -174,6 +179,20 @@ impl Write for Limited {
     fn flush(&mut self) -> std::io::Result<()> {
         Ok(())
     }
+}
+
+/// Prepares the response to a read: indents it for people, covers its memory, and compresses it if
+/// it is large.
+pub async fn finish_read(
+    mut response: Response<Body>,
+    head: &Parts,
+    share: &Share,
+) -> Result<Response<Body>, Status> {
+    prettify(&mut response, &head.headers, head.uri.query());
+    if let Body::Whole(Some(bytes)) = response.body_mut() {
+        share.cover(bytes.len().min(COVERED_BYTES_MAX)).await?;
+    }
+    Ok(compress(response.map(|body| body.until_sent(share.clone())), &head.headers))
 }
 
 /// Compresses a large answer while it is sent, when the client takes gzip.

@@ -21,6 +21,10 @@ const DISCARDED_BYTES_MAX: usize = REQUEST_BYTES_MAX + (256 << 10);
 /// How long it is waited for what is thrown away.
 const DISCARD_TIME: Duration = Duration::from_secs(5);
 
+pub trait RequestBody: HttpBody<Data = Bytes> + Unpin {}
+
+impl<B: HttpBody<Data = Bytes> + Unpin> RequestBody for B {}
+
 /// A response body.
 pub enum Body {
     /// All of it; `None` once it has been handed out.
@@ -38,9 +42,7 @@ impl Body {
     pub fn stream(frames: impl Stream<Item = Result<Bytes, Status>> + Send + 'static) -> Self {
         Self::Stream(Box::pin(frames))
     }
-}
 
-impl Body {
     /// Keeps the memory that the request has taken until its answer is sent.
     pub fn until_sent(self, share: Share) -> Self {
         match self {
@@ -90,10 +92,7 @@ impl HttpBody for Body {
 /// # Errors
 /// 413 if the body is too large, 429 if the memory budget is exhausted, 400 if the client
 /// disconnects or sends invalid framing.
-pub async fn read<B>(body: &mut B, share: &Share) -> Result<Bytes, Status>
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+pub async fn read(body: &mut impl RequestBody, share: &Share) -> Result<Bytes, Status> {
     if body.is_end_stream() {
         return Ok(Bytes::new());
     }
@@ -133,19 +132,13 @@ fn too_large() -> Status {
 }
 
 /// Throws away what is left of a body, unless it is too much, or the client is too slow.
-pub async fn discard<B>(body: &mut B)
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+pub async fn discard(body: &mut impl RequestBody) {
     if !body.is_end_stream() && body.size_hint().lower() <= DISCARDED_BYTES_MAX as u64 {
         let _ = tokio::time::timeout(DISCARD_TIME, discard_all(body)).await;
     }
 }
 
-async fn discard_all<B>(body: &mut B)
-where
-    B: HttpBody<Data = Bytes> + Unpin,
-{
+async fn discard_all(body: &mut impl RequestBody) {
     let mut left = DISCARDED_BYTES_MAX;
     while let Some(Ok(frame)) = body.frame().await {
         let bytes = frame.data_ref().map_or(0, Bytes::len);

@@ -4,18 +4,27 @@ use std::time::Duration;
 
 use fp_object::duration;
 use fp_object::status::Status;
-use fp_verbs::request::Query;
+use fp_verbs::RequestContext;
+use fp_verbs::request::{Query, Verb};
 
 /// The longest a request other than a watch may take, its body included (apiserver's
 /// `RequestTimeout`).
 pub const DEADLINE: Duration = Duration::from_secs(60);
+
+/// How long the request may take until its response begins.
+pub fn of(context: &RequestContext) -> Result<Duration, Status> {
+    if context.action.verb() == Some(Verb::Watch) {
+        return Ok(DEADLINE);
+    }
+    Ok(asked(&context.request.query)?.map_or(DEADLINE, |asked| asked.min(DEADLINE)))
+}
 
 /// What `?timeout=` asks for. Nothing and less, which is how a client says that it waits as long
 /// as the server likes, is no limit; the server's own stands above every limit.
 ///
 /// # Errors
 /// 400 for what is no duration, told before anyone is asked who they are.
-pub fn asked(query: &Query) -> Result<Option<Duration>, Status> {
+fn asked(query: &Query) -> Result<Option<Duration>, Status> {
     let text = query.iter().find(|(key, _)| key == "timeout").map_or("", |(_, value)| value);
     if text.is_empty() {
         return Ok(None);

@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http::header::{CONNECTION, RETRY_AFTER, USER_AGENT, X_CONTENT_TYPE_OPTIONS};
-use http::{HeaderMap, HeaderValue, Request, Response, Version};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Response};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -113,15 +114,15 @@ impl Drain {
     }
 
     /// For a watch that begins now. One that blocks its connection at shutdown ends first.
-    pub fn of_watch(&self, blocks_connection: bool) -> Leaving {
+    pub fn of_watch(&self, head: &Parts) -> Leaving {
+        let blocks_connection = head.extensions.get::<fp_net::BlocksConnection>().is_some();
         let fraction = if blocks_connection { 0.0 } else { fastrand::f64() };
         Leaving { told: self.leaving.subscribe(), began: Instant::now(), fraction, end: None }
     }
 
     /// The answer to a request that comes too late, if it is refused.
-    pub fn refusal<B>(&self, request: &Request<B>) -> Option<Response<Body>> {
-        if !self.refusing.load(Ordering::Acquire) || exempt(request.uri().path(), request.headers())
-        {
+    pub fn refusal(&self, head: &Parts) -> Option<Response<Body>> {
+        if !self.refusing.load(Ordering::Acquire) || exempt(head.uri.path(), &head.headers) {
             return None;
         }
         let message = "The apiserver is shutting down, please try again later.\n";
@@ -142,15 +143,12 @@ fn exempt(path: &str, headers: &HeaderMap) -> bool {
     agent.starts_with(b"kube-apiserver/") || EXEMPT_PATHS.iter().any(|p| path.starts_with(p))
 }
 
-/// Whether this request's client is asked to connect anew, so that a balancer chooses again
-/// (`--goaway-chance`).
-pub fn sent_away<B>(request: &Request<B>, chance: f64) -> bool {
-    chance > 0.0 && request.version() == Version::HTTP_2 && fastrand::f64() < chance
-}
-
-/// Asks the client of an answer to connect anew; over HTTP/2 that is a GOAWAY (`fp_net`).
-pub fn send_away(response: &mut Response<Body>) {
-    response.headers_mut().insert(CONNECTION, CLOSE);
+/// Sometimes asks an HTTP/2 client to reconnect, so that a load balancer chooses again
+/// (`--goaway-chance`). `fp_net` turns the header into a GOAWAY.
+pub fn send_away(response: &mut Response<Body>, chance: f64) {
+    if chance > 0.0 && fastrand::f64() < chance {
+        response.headers_mut().insert(CONNECTION, CLOSE);
+    }
 }
 
 #[cfg(test)]

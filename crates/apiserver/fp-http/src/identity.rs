@@ -14,10 +14,12 @@ use fp_auth::{
 use fp_base::ClusterScope;
 use fp_net::Peer;
 use fp_object::status::{About, Status};
+use fp_verbs::RequestContext;
 use fp_verbs::authorize::forbidden;
-use fp_verbs::memory::Memory;
+use fp_verbs::memory::{self, Memory};
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use http::request::Parts;
 
 /// The most things one request may ask to impersonate; each costs an authorization.
 const IMPERSONATED_MAX: usize = 128;
@@ -32,6 +34,18 @@ const SCOPES: &str = fp_auth::effective::SCOPES;
 
 /// The caller behind the credentials of a request.
 pub async fn authenticate(
+    authenticator: &dyn Authenticator,
+    head: &Parts,
+    peer: &Peer,
+) -> Result<Arc<User>, Status> {
+    let caller = verify(authenticator, &head.headers, peer).await?;
+    if caller.name != fp_auth::ANONYMOUS {
+        peer.owner.get_or_init(|| memory::payer(&caller).into_owned());
+    }
+    Ok(caller)
+}
+
+async fn verify(
     authenticator: &dyn Authenticator,
     headers: &HeaderMap,
     peer: &Peer,
@@ -87,18 +101,23 @@ struct Asked {
     extra: BTreeMap<String, Vec<String>>,
 }
 
-/// The user that the request acts as: `caller`, or whom its headers name if `caller` may.
+/// Sets the user of the context to the one that the headers name, if the caller may act as that user.
 pub async fn impersonate(
-    authorizer: &dyn Authorizer,
+    context: &mut RequestContext,
     memory: &Arc<Memory>,
     headers: &HeaderMap,
-    caller: Arc<User>,
-    scope: Option<&ClusterScope>,
-) -> Result<Arc<User>, Status> {
-    let Some(asked) = asked(headers)? else { return Ok(caller) };
+) -> Result<(), Status> {
+    let Some(asked) = asked(headers)? else { return Ok(()) };
     // Tenants can make each check long: they write the rules.
-    let share = memory.share(&caller);
-    share.work(Box::pin(act_as(authorizer, asked, caller, scope)).as_mut()).await
+    let share = memory.share(&context.caller);
+    let checks = act_as(
+        &*context.surface.authorizer,
+        asked,
+        context.caller.clone(),
+        context.cluster.as_ref(),
+    );
+    context.user = share.work(Box::pin(checks).as_mut()).await?;
+    Ok(())
 }
 
 async fn act_as(
@@ -175,7 +194,7 @@ fn acting(
         extra.entry(SCOPES.into()).or_default().push(format!("cluster:{cluster}"));
     }
     let impersonator = (!caller.is_master()).then(|| caller.clone());
-    User { name: asked.user, uid: asked.uid, groups, extra, impersonator }
+    User { name: asked.user, uid: asked.uid, groups, extra, impersonator, attested_in: None }
 }
 
 async fn may(

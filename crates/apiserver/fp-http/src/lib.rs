@@ -1,8 +1,6 @@
 //! HTTP: the order of the filters, negotiation, encoding, watch streams, discovery, health.
 //!
-//! One function answers every request, [`Server::handle`]: the target is parsed and its cluster
-//! found; the caller is authenticated, perhaps impersonating; authorization speaks; only then the
-//! answer is given, a hidden one included (see `place`).
+//! `pipeline.rs` has the order in which a request is handled, and `mounts.rs` selects its surface.
 //!
 //! Invariants: no route but health answers an unauthenticated caller; no redirect is ever sent;
 //! an entry's bytes are not parsed to be sent as JSON.
@@ -14,16 +12,21 @@ mod deadline;
 mod discovery;
 mod drain;
 mod encode;
+mod exchange;
+mod external;
 mod gzip;
 pub mod health;
 mod identity;
+mod inflight;
 mod list;
-pub mod metrics;
+mod mounts;
 pub mod negotiate;
 mod openapi;
 mod packed;
 mod paths;
+mod pipeline;
 mod place;
+mod pprof;
 mod resource;
 mod server;
 mod spare;
@@ -35,7 +38,9 @@ mod watch;
 
 pub use body::Body;
 pub use deadline::DEADLINE;
+pub use external::External;
 pub use health::Health;
-pub use metrics::Metrics;
-pub use server::{Config, OpenId, Server};
+pub use mounts::{Mount, Mounts};
+pub use paths::OpenId;
+pub use server::{Config, Server};
 pub use starting::Starting;

@@ -13,23 +13,22 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fp_base::{ClusterScope, Gv};
+use fp_builtin::openapi::described;
 use fp_object::json;
 use fp_object::status::{Reason, Status};
 use fp_schema::ResourceInfo;
 use fp_schema::openapi::{self, Listing};
+use fp_verbs::RequestContext;
 use fp_verbs::turns::Turns;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
-use http::{HeaderValue, Response};
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY};
+use http::request::Parts;
+use http::{HeaderMap, HeaderValue, Response};
 use parking_lot::Mutex;
 
 use crate::answer;
 use crate::body::Body;
 use crate::negotiate::{self, JSON};
 use crate::packed::Packed;
-use crate::paths::PathRequest;
-use crate::server::Server;
-
-pub use v2::answer as answer_v2;
 
 /// The memory of all kept documents. Those that nobody has asked for lately are dropped.
 const KEPT_BYTES_MAX: usize = 32 << 20;
@@ -54,8 +53,9 @@ enum Key {
     V2(v2::Form, Box<[u64]>),
 }
 
-#[derive(Default)]
 pub struct Cache {
+    /// The server's version, which is part of every hash.
+    version: Bytes,
     kept: Mutex<Kept>,
     /// Ensures that a cluster generates each document only once at a time.
     writing: Turns<(ClusterScope, Key)>,
@@ -76,37 +76,102 @@ struct Generation {
     n_bytes: usize,
 }
 
-/// Answers `/openapi/v3` (the index) or a document below it.
-pub async fn answer(request: &PathRequest<'_>, path: &str) -> Result<Response<Body>, Status> {
-    let Some(scope) = request.place.scope.as_ref() else { return Err(Status::no_such_resource()) };
-    let server = request.server;
-    let below = path.strip_prefix("/openapi/v3").unwrap_or("").trim_matches('/');
-    let fingerprint = server.surface.resolver.fingerprint(scope);
-    if below.is_empty()
-        && let Some(index) = server.openapi.kept.lock().index(scope, fingerprint)
-    {
-        return Ok(answer::whole(200, JSON, index));
+impl Cache {
+    pub fn new(version: Bytes) -> Arc<Self> {
+        Arc::new(Self { version, kept: Mutex::default(), writing: Turns::default() })
     }
-    let infos = server.surface.resolver.list(scope);
-    let mut keys = keys(&infos);
-    if below.is_empty() {
-        let hashes: Vec<_> = keys.iter().map(|(path, key)| (path, key.hash(server))).collect();
-        let index = openapi::index(hashes.iter().map(|(path, hash)| (path.as_str(), &**hash)));
-        let index: Bytes = json::to_vec(&index).into();
-        server.openapi.kept.lock().keep_index(scope, fingerprint, index.clone());
-        return Ok(answer::whole(200, JSON, index));
+
+    /// Answers `/openapi/v3` (the index) or a document below it.
+    pub async fn answer_v3(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        head: &Parts,
+        path: &str,
+    ) -> Result<Response<Body>, Status> {
+        let Some(scope) = context.cluster.as_ref() else { return Err(Status::no_such_resource()) };
+        let headers = &head.headers;
+        let below = path.strip_prefix("/openapi/v3").unwrap_or("").trim_matches('/');
+        let fingerprint = context.surface.resolver.fingerprint(scope);
+        if below.is_empty()
+            && let Some(index) = self.kept.lock().index(scope, fingerprint)
+        {
+            return Ok(answer::whole(200, JSON, index));
+        }
+        let infos = context.surface.resolver.list(scope);
+        let mut keys = keys(&infos);
+        if below.is_empty() {
+            let hashes: Vec<_> =
+                keys.iter().map(|(path, key)| (path, key.hash(&self.version))).collect();
+            let index = openapi::index(hashes.iter().map(|(path, hash)| (path.as_str(), &**hash)));
+            let index: Bytes = json::to_vec(&index).into();
+            self.kept.lock().keep_index(scope, fingerprint, index.clone());
+            return Ok(answer::whole(200, JSON, index));
+        }
+        let key = keys.remove(below).ok_or_else(Status::no_such_resource)?;
+        if negotiate::check_json(headers).is_err() {
+            return Ok(not_acceptable());
+        }
+        let document = self.document(context, scope, key, infos).await?;
+        let mut response = tagged(headers, JSON, &document);
+        let query = head.uri.query().unwrap_or("");
+        if query.strip_prefix("hash=") == Some(&*document.hash) {
+            response.headers_mut().insert(CACHE_CONTROL, IMMUTABLE);
+        }
+        Ok(response)
     }
-    let key = keys.remove(below).ok_or_else(Status::no_such_resource)?;
-    if negotiate::check_json(request.headers).is_err() {
-        return Ok(not_acceptable());
+
+    pub async fn answer_v2(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        headers: &HeaderMap,
+    ) -> Result<Response<Body>, Status> {
+        let mut response = match v2::Form::accepted(headers) {
+            None => not_acceptable(),
+            Some(form) => {
+                let scope = context.cluster.as_ref().ok_or_else(Status::no_such_resource)?;
+                let infos = context.surface.resolver.list(scope);
+                let content = infos.iter().map(|info| info.content_hash).collect();
+                let document = self.document(context, scope, Key::V2(form, content), infos).await?;
+                tagged(headers, form.media(), &document)
+            }
+        };
+        response.headers_mut().append(VARY, HeaderValue::from_static("Accept"));
+        Ok(response)
     }
-    let document = document(request, scope, key, infos).await?;
-    let mut response = tagged(request, JSON, &document);
-    let query = request.place.query.as_deref().unwrap_or("");
-    if query.strip_prefix("hash=") == Some(&*document.hash) {
-        response.headers_mut().insert(CACHE_CONTROL, IMMUTABLE);
+
+    /// The document, written by the first who asks. `infos` are the cluster's resources.
+    async fn document(
+        self: &Arc<Self>,
+        context: &RequestContext,
+        scope: &ClusterScope,
+        key: Key,
+        infos: Vec<Arc<ResourceInfo>>,
+    ) -> Result<Document, Status> {
+        let kept = || self.kept.lock().document(&key);
+        if let Some(document) = kept() {
+            return Ok(document);
+        }
+        let _turn = self.writing.take((scope.clone(), key.clone())).await;
+        if let Some(document) = kept() {
+            return Ok(document);
+        }
+        let (of, cache) = (key.clone(), self.clone());
+        let write = move || {
+            // Another cluster may have asked for it meanwhile.
+            if let Some(document) = cache.kept.lock().document(&of) {
+                return Some(document.body);
+            }
+            let infos: Vec<&ResourceInfo> = infos.iter().map(|info| &**info).collect();
+            of.write(&infos).map(Packed::new)
+        };
+        let body = context.surface.pool.run(scope, write).await?.ok_or_else(|| {
+            let why = "the OpenAPI document is too large: this workspace serves too many resources";
+            Status::new(507, Reason::Unknown, why)
+        })?;
+        let document = Document { body, hash: key.hash(&self.version) };
+        self.kept.lock().keep(key, document.clone());
+        Ok(document)
     }
-    Ok(response)
 }
 
 /// Without a body, as Go answers here.
@@ -117,14 +182,13 @@ fn not_acceptable() -> Response<Body> {
 }
 
 /// The document, or 304 for who has it already.
-fn tagged(request: &PathRequest<'_>, media: &'static str, document: &Document) -> Response<Body> {
+fn tagged(headers: &HeaderMap, media: &'static str, document: &Document) -> Response<Body> {
     let etag = format!("\"{}\"", document.hash);
-    let matches =
-        request.headers.get(IF_NONE_MATCH).is_some_and(|v| v.as_bytes() == etag.as_bytes());
+    let matches = headers.get(IF_NONE_MATCH).is_some_and(|v| v.as_bytes() == etag.as_bytes());
     let mut response = if matches {
         answer::head(304, media, Body::empty())
     } else {
-        document.body.answer(request.headers, media)
+        document.body.answer(headers, media)
     };
     let etag = HeaderValue::try_from(etag).expect("hex digits in quotes");
     response.headers_mut().insert(ETAG, etag);
@@ -161,8 +225,8 @@ fn listings<'a>(infos: impl Iterator<Item = &'a ResourceInfo>) -> Vec<Listing> {
 
 impl Key {
     /// Differs for documents that differ. Another version of the server may write others.
-    fn hash(&self, server: &Server) -> Arc<str> {
-        let mut content = server.version.to_vec();
+    fn hash(&self, version: &[u8]) -> Arc<str> {
+        let mut content = version.to_vec();
         let hashes = match self {
             Self::Listing(listing) => {
                 content.extend(listing.path().bytes());
@@ -184,50 +248,12 @@ impl Key {
     /// `None`: the document is too large.
     fn write(&self, infos: &[&ResourceInfo]) -> Option<Vec<u8>> {
         let document = match self {
-            Self::Listing(listing) => json::to_vec(&listing.document(&component)),
-            Self::Resources(gv, _) => openapi::document(gv, infos, &component),
-            Self::V2(form, _) => form.write(infos)?,
+            Self::Listing(listing) => json::to_vec(&listing.document(&described)),
+            Self::Resources(gv, _) => openapi::document(gv, infos, &described),
+            Self::V2(form, _) => form.write(infos, &listings(infos.iter().copied()))?,
         };
         (document.len() <= DOCUMENT_BYTES_MAX).then_some(document)
     }
-}
-
-/// The document, written by the first who asks. `infos` are the cluster's resources.
-async fn document(
-    request: &PathRequest<'_>,
-    scope: &ClusterScope,
-    key: Key,
-    infos: Vec<Arc<ResourceInfo>>,
-) -> Result<Document, Status> {
-    let server = request.server;
-    let kept = || server.openapi.kept.lock().document(&key);
-    if let Some(document) = kept() {
-        return Ok(document);
-    }
-    let _turn = server.openapi.writing.take((scope.clone(), key.clone())).await;
-    if let Some(document) = kept() {
-        return Ok(document);
-    }
-    let (of, cache) = (key.clone(), server.clone());
-    let write = move || {
-        // Another cluster may have asked for it meanwhile.
-        if let Some(document) = cache.openapi.kept.lock().document(&of) {
-            return Some(document.body);
-        }
-        let infos: Vec<&ResourceInfo> = infos.iter().map(|info| &**info).collect();
-        of.write(&infos).map(Packed::new)
-    };
-    let body = server.surface.pool.run(scope, write).await?.ok_or_else(|| {
-        let why = "the OpenAPI document is too large: this workspace serves too many resources";
-        Status::new(507, Reason::Unknown, why)
-    })?;
-    let document = Document { body, hash: key.hash(server) };
-    server.openapi.kept.lock().keep(key, document.clone());
-    Ok(document)
-}
-
-fn component(name: &str) -> Option<fp_object::Value> {
-    fp_builtin::openapi::described(name)
 }
 
 impl Kept {

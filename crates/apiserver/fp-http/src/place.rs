@@ -4,71 +4,118 @@
 //! target that leads nowhere is therefore a [`Hidden`] answer, given only to a caller who may see
 //! the parent; everyone else is refused as in a cluster that they may not enter.
 
-use fp_auth::{Attributes, Authorizer, User};
-use fp_base::url::{self, ClusterRef};
+use fp_auth::{ANONYMOUS, Attributes, Authorizer, User};
+use fp_base::url::ClusterRef;
 use fp_base::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
-use fp_object::status::{About, Status};
-use fp_verbs::{Directory, Located};
+use fp_object::status::{About, Reason, Status};
+use fp_verbs::context::Authorized;
+use fp_verbs::{Directory, Located, RequestContext};
+
+use crate::exchange::UNKNOWN_VERB;
+use crate::unknown;
 
 /// A name that no cluster has: generated names are letters and digits only.
 const NOWHERE: &str = "no-such-logical-cluster";
 
-/// Where a request goes.
-pub struct Place {
-    /// `None`: the target has no `/clusters/` prefix. For a hidden place a cluster that does not
-    /// exist, so that authorization decides as it would in one.
-    pub scope: Option<ClusterScope>,
-    /// The path below the cluster, decoded.
-    pub path: String,
-    /// The query, encoded.
-    pub query: Option<String>,
-    pub inactive: bool,
-    pub hidden: Option<Hidden>,
+/// What locating a request has found, and authorization has to take into account.
+pub enum Place {
+    Open,
+    /// The cluster is marked inactive, and this path is not one of those still served.
+    Inactive,
+    /// The cluster does not exist. The context names one that cannot exist instead, so that
+    /// authorization decides as it would in any other.
+    Hidden(Box<Hidden>),
+    /// An error that reveals nothing, for any authenticated caller.
+    Invalid(Status),
 }
 
-/// The true answer for a target without a cluster behind it, and who may have it.
+/// The real response for an unknown cluster, shown only to callers who may see its parent.
 #[derive(Debug)]
 pub struct Hidden {
-    pub answer: Status,
+    answer: Status,
     /// The nearest workspace above that exists.
     above: ClusterName,
     /// The segment below it.
     child: String,
 }
 
-/// Takes a request target apart and finds its cluster. `Err` is a target that is refused for
-/// everyone.
-pub fn find(directory: &dyn Directory, target: &str) -> Result<Place, Status> {
-    let parsed = match url::parse(target) {
-        Ok(parsed) => parsed,
-        Err(url::Error::Cluster(text)) => return malformed(directory, target, &text),
-        Err(error @ url::Error::NotCanonical(_)) => {
-            return Err(Status::bad_request(error.to_string()));
-        }
-    };
-    let mut place = Place {
-        scope: None,
-        path: parsed.path,
-        query: parsed.query,
-        inactive: false,
-        hidden: None,
-    };
-    match parsed.cluster {
-        ClusterRef::None => {}
-        ClusterRef::All => place.scope = Some(ClusterScope::All),
-        ClusterRef::Path(path) => match directory.locate(&path) {
-            Located::Cluster { name, inactive } => {
-                place.scope = Some(ClusterScope::One(name));
-                place.inactive = inactive;
+impl Place {
+    /// Finds the cluster of a request to the shard. `path` is what follows the cluster in the URL.
+    pub fn on_shard(context: &mut RequestContext, cluster: Option<&str>, path: &str) -> Self {
+        let directory = &*context.surface.directory;
+        let hidden = |answer| {
+            let hidden = Hidden::below(directory, cluster.unwrap_or_default(), answer);
+            (Some(nowhere()), Self::Hidden(Box::new(hidden)))
+        };
+        let place;
+        (context.cluster, place) = match ClusterRef::parse(cluster) {
+            Ok(ClusterRef::None) if is_shard_path(path) => {
+                (Some(ClusterScope::One(ClusterName::root())), Self::Open)
             }
-            located => {
-                place.scope = Some(nowhere());
-                place.hidden =
-                    Some(Hidden::below(directory, path.as_str(), answer(&path, located)));
+            _ if is_shard_path(path) => {
+                let message = "shard-level endpoint not available at workspace scope";
+                (None, Self::Invalid(Status::new(501, Reason::NotImplemented, message)))
             }
-        },
+            _ if path.starts_with("/services/") => {
+                (None, Self::Invalid(Status::not_implemented("This virtual workspace")))
+            }
+            Ok(ClusterRef::None) => (None, Self::Open),
+            Ok(ClusterRef::All) => (Some(ClusterScope::All), Self::Open),
+            Ok(ClusterRef::Path(workspace)) => match directory.locate(&workspace) {
+                Located::Cluster { name, inactive } => {
+                    let is_closed = inactive && !is_served_when_inactive(path);
+                    (
+                        Some(ClusterScope::One(name)),
+                        if is_closed { Self::Inactive } else { Self::Open },
+                    )
+                }
+                located => hidden(answer(&workspace, located)),
+            },
+            Err(_) => {
+                let text = cluster.unwrap_or_default();
+                hidden(Status::bad_request(format!(
+                    "invalid cluster: {text:?} does not match the regex"
+                )))
+            }
+        };
+        place
     }
-    Ok(place)
+
+    /// Authorizes the request, then returns the error that was held back, if the caller may see it.
+    pub async fn authorize(self, context: &mut RequestContext) -> Result<Authorized, Status> {
+        if context.attributes().verb == UNKNOWN_VERB {
+            return Err(unknown::method_not_allowed());
+        }
+        match (self, context.authorize().await) {
+            (Self::Open, decided) => decided,
+            // Health checks are open to everyone everywhere, so they must not depend on the cluster.
+            (_, Ok(authorized)) if context.is_health_check => Ok(authorized),
+            (Self::Inactive, Ok(_)) => {
+                let cluster = context.cluster.as_ref().and_then(ClusterScope::one);
+                let name = cluster.map_or("", ClusterName::as_str);
+                let about = About { group: "core.kcp.io", resource: "logicalclusters", name };
+                Err(Status::forbidden(about, "logical cluster is marked inactive"))
+            }
+            (Self::Hidden(hidden), Ok(_)) => Err(hidden.answer),
+            (Self::Hidden(hidden), Err(denied)) => {
+                let may_know = hidden.may_know(&*context.surface.authorizer, &context.user).await;
+                Err(if may_know { hidden.answer } else { denied })
+            }
+            (Self::Invalid(_), Err(denied)) if context.user.name == ANONYMOUS => Err(denied),
+            (Self::Invalid(status), _) => Err(status),
+            (Self::Inactive, Err(denied)) => Err(denied),
+        }
+    }
+}
+
+/// Whether a path concerns the whole server. It is authorized in `root`, and no workspace has it.
+pub fn is_shard_path(path: &str) -> bool {
+    matches!(path, "/metrics" | "/metrics/") || path.starts_with("/debug/pprof")
+}
+
+/// See kcp's `pkg/server/filters/inactivelogicalcluster.go`.
+fn is_served_when_inactive(path: &str) -> bool {
+    path.starts_with("/openapi") || path.starts_with("/apis/core.kcp.io/v1alpha1/logicalclusters")
 }
 
 fn nowhere() -> ClusterScope {
@@ -88,25 +135,6 @@ fn answer(path: &ClusterPath, located: Located) -> Status {
     }
 }
 
-/// A cluster segment that is no name and no path: 400 for who may see the parent.
-fn malformed(directory: &dyn Directory, target: &str, text: &str) -> Result<Place, Status> {
-    // The parser has decoded the target once: behind the third slash is the path below.
-    let below = target.splitn(4, '/').nth(3).map_or_else(|| "/".to_owned(), |p| format!("/{p}"));
-    let below = match target.split_once('?') {
-        Some((path, query)) if path.splitn(4, '/').nth(3).is_none() => format!("/?{query}"),
-        _ => below,
-    };
-    let parsed = url::parse(&below).map_err(|e| Status::bad_request(e.to_string()))?;
-    let answer = Status::bad_request(format!("invalid cluster: {text:?} does not match the regex"));
-    Ok(Place {
-        scope: Some(nowhere()),
-        path: parsed.path,
-        query: parsed.query,
-        inactive: false,
-        hidden: Some(Hidden::below(directory, text, answer)),
-    })
-}
-
 impl Hidden {
     /// For a path (perhaps malformed): its nearest ancestor that exists, else root.
     fn below(directory: &dyn Directory, text: &str, answer: Status) -> Self {
@@ -124,7 +152,7 @@ impl Hidden {
     }
 
     /// Whether `user` may have the true answer: who may get the workspace from its parent.
-    pub async fn may_know(&self, authorizer: &dyn Authorizer, user: &User) -> bool {
+    async fn may_know(&self, authorizer: &dyn Authorizer, user: &User) -> bool {
         let scope = ClusterScope::One(self.above.clone());
         let attributes = Attributes {
             user,

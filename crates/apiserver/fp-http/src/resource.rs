@@ -1,50 +1,23 @@
-//! Resource requests: what HTTP says becomes a [`fp_verbs::Request`], what the verbs answer
-//! becomes bytes.
-
-use std::pin::pin;
-use std::sync::Arc;
+//! Resource requests: negotiates the formats, reads the body, calls the verbs and encodes the result.
 
 use bytes::Bytes;
-use fp_auth::User;
-use fp_base::ClusterScope;
-use fp_base::url::{self, ResourcePath};
-use fp_object::status::{About, Status};
+use fp_object::status::Status;
 use fp_schema::ResourceInfo;
-use fp_verbs::authorize::{self, Authorized};
+use fp_verbs::context::Authorized;
 use fp_verbs::memory::Share;
-use fp_verbs::request::{self as verbs, Media, Method, Query, Verb};
-use fp_verbs::{Resolved, response};
-use http::header::{ACCEPT, USER_AGENT};
+use fp_verbs::request::{Method, Verb};
+use fp_verbs::{RequestContext, response};
+use http::request::Parts;
 use http::{HeaderMap, Response};
 
-use crate::body::{self, Body};
+use crate::body::{self, Body, RequestBody};
+use crate::drain::Drain;
 use crate::negotiate::{self, Accepted, Format, Offer, Shape};
-use crate::server::{Server, finish};
-use crate::{answer, encode, list, metrics, table, unknown, watch};
+use crate::{answer, encode, list, table, unknown, watch};
 
 /// kcp's header of a SubjectAccessReview that skips what only concerns its own cluster; honoured
 /// for `system:masters`.
 const DEEP_SAR: &str = "x-kcp-internal-deep-subjectaccessreview";
-
-/// A resource request whose caller and cluster are known.
-pub struct Call<'a> {
-    pub server: &'a Arc<Server>,
-    pub user: Arc<User>,
-    /// The memory reserved for the request.
-    pub share: Share,
-    pub scope: ClusterScope,
-    pub path: ResourcePath,
-    pub query: Query,
-    /// The query as it was sent.
-    pub raw_query: Option<&'a str>,
-    pub method: Method,
-    pub verb: Verb,
-    pub headers: &'a HeaderMap,
-    /// The cluster is marked inactive, and this path is not one of those still served.
-    pub inactive: bool,
-    /// See [`fp_net::BlocksConnection`].
-    pub blocks_connection: bool,
-}
 
 /// The method of a resource request; others are no verb of Kubernetes.
 pub fn method(method: &http::Method) -> Option<Method> {
@@ -58,158 +31,90 @@ pub fn method(method: &http::Method) -> Option<Method> {
     })
 }
 
-pub fn metric(verb: Verb) -> metrics::Verb {
-    match verb {
-        Verb::Get => metrics::Verb::Get,
-        Verb::List => metrics::Verb::List,
-        Verb::Watch => metrics::Verb::Watch,
-        Verb::Create => metrics::Verb::Post,
-        Verb::Update => metrics::Verb::Put,
-        Verb::Patch => metrics::Verb::Patch,
-        Verb::Delete => metrics::Verb::Delete,
-        Verb::DeleteCollection => metrics::Verb::DeleteCollection,
+pub async fn respond(
+    context: &mut RequestContext,
+    authorized: Authorized,
+    head: &Parts,
+    body: &mut impl RequestBody,
+    share: &Share,
+    drain: &Drain,
+) -> Result<Response<Body>, Status> {
+    let accepted = match read(context, head, body, share).await {
+        Ok(accepted) => accepted,
+        Err(status) if is_served(context) => return Err(status),
+        Err(_) => return Err(Status::no_such_resource()),
+    };
+    let served = fp_verbs::serve(context, share, authorized).await?;
+    let mut response = encode_response(context, served, accepted, head, share, drain).await?;
+    if matches!(context.action.verb(), Some(Verb::Get | Verb::List)) {
+        return answer::finish_read(response, head, share).await;
     }
+    answer::prettify(&mut response, &head.headers, head.uri.query());
+    // The memory reserved for the request also covers its response.
+    Ok(response.map(|body| body.until_sent(share.clone())))
 }
 
-impl Call<'_> {
-    /// Whether the caller may do this here; the 403 says why not.
-    pub async fn authorized(&self) -> Result<Authorized, Status> {
-        let authorizer = &*self.server.surface.authorizer;
-        let scope = Some(&self.scope);
-        authorize::check(authorizer, &self.user, scope, self.verb, &self.path, &self.query).await
+/// Fills in the body and its media type, and returns the form of the response.
+async fn read(
+    context: &mut RequestContext,
+    head: &Parts,
+    body: &mut impl RequestBody,
+    share: &Share,
+) -> Result<Accepted, Status> {
+    let accepted = accepted(context, &head.headers)?;
+    let method = method(&head.method).ok_or_else(unknown::method_not_allowed)?;
+    // The type of a delete's body matters only when there is one.
+    if method == Method::Get || (method == Method::Delete && body.is_end_stream()) {
+        return Ok(accepted);
     }
-
-    /// Answers the request. `body` is read only where the verb takes one, and only for a caller who
-    /// may make the request.
-    pub async fn answer<B>(self, body: &mut B) -> Result<Response<Body>, Status>
-    where
-        B: http_body::Body<Data = Bytes> + Unpin,
-    {
-        // Tenants can make it long: they write the rules.
-        let authorized = self.share.work(pin!(self.authorized())).await?;
-        let (accepted, body, media) = match self.read(body).await {
-            Ok(read) => read,
-            Err(status) if self.is_served() => return Err(status),
-            Err(_) => return Err(Status::no_such_resource()),
-        };
-        let Self {
-            server, user, share, scope, path, query, raw_query, method, verb, headers, ..
-        } = self;
-        let include = table::include(&query);
-        let text = |name| headers.get(name).and_then(|v| v.to_str().ok());
-        let request = verbs::Request {
-            share,
-            deep_sar: user.is_master() && headers.get(DEEP_SAR).is_some_and(|v| v == "true"),
-            user_agent: text(USER_AGENT).unwrap_or("").to_owned(),
-            partial: accepted.shape == Shape::Partial,
-            user,
-            scope,
-            method,
-            path,
-            query,
-            body,
-            media,
-        };
-        let (share, blocks_connection) = (request.share.clone(), self.blocks_connection);
-        let work = pin!(async {
-            let served = fp_verbs::serve(&server.surface, &request, authorized).await;
-            let response::Answer { result, warnings } = served;
-            let encoded = match result {
-                Ok(response) => {
-                    let share = &request.share;
-                    encode_response(server, response, accepted, include?, share, blocks_connection)
-                        .await
-                }
-                Err(status) if unknown::is_told_by(&status) => return Err(status),
-                Err(status) => Err(status),
-            };
-            let mut response = encoded.unwrap_or_else(|status| {
-                answer::refuse(&status, negotiate::refusal(headers.get(ACCEPT)))
-            });
-            answer::warn(response.headers_mut(), &warnings);
-            if matches!(verb, Verb::Get | Verb::List) {
-                return finish(response, headers, raw_query, request.share).await;
-            }
-            answer::prettify(&mut response, headers, raw_query);
-            // The memory reserved for the request also covers its response.
-            Ok(response.map(|body| body.until_sent(request.share)))
-        });
-        share.work(work).await
+    context.request.deep_sar =
+        context.user.is_master() && head.headers.get(DEEP_SAR).is_some_and(|v| v == "true");
+    context.request.media = match negotiate::content_type(&head.headers, method) {
+        Err(_) if method == Method::Patch && is_builtin(context) => {
+            return Err(negotiate::no_patch_type());
+        }
+        media => media?,
+    };
+    context.request.body = body::read(body, share).await?;
+    // The client decides how long its body takes, and access through a gate can end meanwhile.
+    if context.surface.gate.is_some() {
+        context.authorize().await?;
     }
+    Ok(accepted)
+}
 
-    /// What HTTP alone makes of the request: the form of its answer, its body and the body's type.
-    async fn read<B>(&self, body: &mut B) -> Result<(Accepted, Bytes, Option<Media>), Status>
-    where
-        B: http_body::Body<Data = Bytes> + Unpin,
-    {
-        if self.inactive {
-            let name = self.scope.one().map_or("", |c| c.as_str());
-            let about = About { group: "core.kcp.io", resource: "logicalclusters", name };
-            return Err(Status::forbidden(about, "logical cluster is marked inactive"));
-        }
-        let accepted = self.accepted()?;
-        // The type of a delete's body matters only when there is one.
-        if self.method == Method::Get || (self.method == Method::Delete && body.is_end_stream()) {
-            return Ok((accepted, Bytes::new(), None));
-        }
-        let media = match negotiate::content_type(self.headers, self.method) {
-            Err(_) if self.method == Method::Patch && self.is_builtin() => {
-                return Err(negotiate::no_patch_type());
-            }
-            media => media?,
-        };
-        Ok((accepted, body::read(body, &self.share).await?, media))
+/// Negotiates the form of the response.
+fn accepted(context: &mut RequestContext, headers: &HeaderMap) -> Result<Accepted, Status> {
+    let verb = context.action.verb();
+    let offer = Offer { protobuf: true, tables: true, watch: verb == Some(Verb::Watch) };
+    let preferred = negotiate::accept(headers, offer);
+    if preferred.is_err() && is_builtin(context) {
+        negotiate::check_route(headers, verb.is_some_and(Verb::is_collection_read))?;
     }
-
-    /// The form of the answer. Whether the resource has a protobuf form or a table is asked only
-    /// when the client prefers it.
-    fn accepted(&self) -> Result<Accepted, Status> {
-        let offer = Offer { protobuf: true, tables: true, watch: self.verb == Verb::Watch };
-        let accepted = match negotiate::accept(self.headers, offer) {
-            Ok(accepted) => accepted,
-            Err(_) if self.is_builtin() => {
-                let lists = matches!(self.verb, Verb::List | Verb::Watch);
-                negotiate::check_route(self.headers, lists)?;
-                negotiate::accept(self.headers, offer)?
-            }
-            Err(status) => return Err(status),
-        };
-        let special = match accepted.shape {
-            Shape::Full => accepted.format == Format::Protobuf,
-            Shape::Table => true,
-            Shape::Partial => false,
-        };
-        if !special {
-            return Ok(accepted);
-        }
-        match self.resolve() {
-            Resolved::Found(info) => {
-                let (protobuf, tables) = (info.proto.is_some(), has_table(&info));
-                let fits = Offer { protobuf, tables, ..offer };
-                if fits == offer { Ok(accepted) } else { negotiate::accept(self.headers, fits) }
-            }
-            // The verbs will refuse it; in what form is told by the error's own negotiation.
-            Resolved::Unknown | Resolved::Unavailable(_) => Ok(Accepted::JSON),
+    let mut accepted = preferred?;
+    // Not every resource has these forms. If it does not exist, the verbs report that.
+    if matches!(
+        (accepted.shape, accepted.format),
+        (Shape::Table, _) | (Shape::Full, Format::Protobuf)
+    ) {
+        let Ok(info) = context.resource() else { return Ok(Accepted::JSON) };
+        let possible = Offer { protobuf: info.proto.is_some(), tables: has_table(&info), ..offer };
+        if possible != offer {
+            accepted = negotiate::accept(headers, possible)?;
         }
     }
+    context.request.partial = accepted.shape == Shape::Partial;
+    Ok(accepted)
+}
 
-    fn resolve(&self) -> Resolved {
-        let path = &self.path;
-        let resolver = &self.server.surface.resolver;
-        let identity = path.identity.as_deref();
-        resolver.resolve(&self.scope, &path.group, &path.resource, identity, false)
-    }
+fn is_builtin(context: &mut RequestContext) -> bool {
+    context.resource().is_ok_and(|info| info.is_builtin())
+}
 
-    fn is_builtin(&self) -> bool {
-        matches!(self.resolve(), Resolved::Found(info) if info.is_builtin())
-    }
-
-    fn is_served(&self) -> bool {
-        match self.resolve() {
-            Resolved::Found(info) => info.version(&self.path.version).is_some_and(|v| v.served),
-            Resolved::Unavailable(_) => true,
-            Resolved::Unknown => false,
-        }
+fn is_served(context: &mut RequestContext) -> bool {
+    match context.resource() {
+        Ok(info) => info.version(context.attributes().version).is_some_and(|v| v.served),
+        Err(status) => !unknown::is_no_such_resource(&status),
     }
 }
 
@@ -220,18 +125,18 @@ fn has_table(info: &ResourceInfo) -> bool {
 }
 
 async fn encode_response(
-    server: &Arc<Server>,
+    context: &RequestContext,
     response: response::Response,
     accepted: Accepted,
-    include: table::Include,
+    head: &Parts,
     share: &Share,
-    blocks_connection: bool,
+    drain: &Drain,
 ) -> Result<Response<Body>, Status> {
+    let include = table::include(&context.request.query)?;
     let content_type = accepted.format.content_type();
     Ok(match response {
         response::Response::Watch(watch) => {
-            let guard = server.metrics.enter_watch();
-            watch::stream(watch, accepted, include, server.drain.of_watch(blocks_connection), guard)
+            watch::stream(watch, accepted, include, drain.of_watch(head), context.recheck())
         }
         response::Response::Object { code, view } => {
             let body = match accepted.shape {
@@ -262,13 +167,5 @@ fn write(table: &fp_object::Value, accepted: Accepted) -> Bytes {
     match accepted.format {
         Format::Yaml => encode::yaml(table),
         Format::Json | Format::Protobuf => fp_object::json::to_vec(table).into(),
-    }
-}
-
-/// The query of a request, decoded.
-pub fn query(encoded: Option<&str>) -> Query {
-    match encoded {
-        None | Some("") => Query::new(),
-        Some(text) => url::query_pairs(text),
     }
 }

@@ -7,8 +7,9 @@ use fp_auth::ANONYMOUS;
 use fp_net::Peer;
 use fp_object::status::Status;
 use fp_verbs::memory::{self, Memory, Spare};
+use http::Response;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
-use http::{Request, Response};
+use http::request::Parts;
 
 use crate::body::Body;
 
@@ -29,16 +30,11 @@ pub fn take(memory: &Memory, peer: &Peer, bytes: usize) -> Option<Spare> {
 }
 
 /// Covers the head of a request, if it is long.
-pub fn cover_head<B>(
-    memory: &Memory,
-    peer: &Peer,
-    request: &Request<B>,
-) -> Result<Option<Spare>, Status> {
-    let headers = request.headers().iter();
+pub fn cover_head(memory: &Memory, peer: &Peer, head: &Parts) -> Result<Option<Spare>, Status> {
+    let headers = head.headers.iter();
     let headers =
         headers.map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES);
-    let bytes =
-        headers.sum::<usize>() + request.uri().path_and_query().map_or(0, |t| t.as_str().len());
+    let bytes = headers.sum::<usize>() + head.uri.path_and_query().map_or(0, |t| t.as_str().len());
     let is_long = bytes > fp_net::limits::LONG_HEAD_BYTES;
     is_long.then(|| take(memory, peer, bytes).ok_or_else(memory::full)).transpose()
 }

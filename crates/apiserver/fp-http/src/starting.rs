@@ -4,14 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use fp_net::tls::Peer;
 use fp_object::status::Status;
 use http::header::ACCEPT;
 use http::{HeaderValue, Request, Response};
 use tokio::sync::SetOnce;
 
-use crate::body::Body;
+use crate::body::{Body, RequestBody};
 use crate::health::Health;
 use crate::server::Server;
 use crate::{answer, negotiate};
@@ -29,10 +28,11 @@ impl Starting {
         let _ = self.0.set(server);
     }
 
-    pub async fn handle<B>(self, request: Request<B>, peer: Arc<Peer>) -> Response<Body>
-    where
-        B: http_body::Body<Data = Bytes> + Unpin,
-    {
+    pub async fn handle(
+        self,
+        request: Request<impl RequestBody>,
+        peer: Arc<Peer>,
+    ) -> Response<Body> {
         loop {
             if let Some(server) = self.0.get() {
                 return server.clone().handle(request, peer).await;

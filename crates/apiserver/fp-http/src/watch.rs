@@ -2,32 +2,38 @@
 //!
 //! One poll of the connection takes all events that are ready as one frame; nothing queues here.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use fp_builtin::tables::meta;
 use fp_object::status::Status;
 use fp_object::{Object, json, proto};
 use fp_schema::ResourceInfo;
+use fp_verbs::context::Recheck;
 use fp_verbs::response::{WatchAnswer, WatchEvents};
 use fp_verbs::view::{Content, View, WatchEvent};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
+use prometheus::{IntCounter, register_int_counter};
 
 use crate::answer;
 use crate::body::Body;
 use crate::drain::Leaving;
 use crate::encode;
-use crate::metrics::Guard;
 use crate::negotiate::{Accepted, Format, JSON, Shape};
 use crate::table;
+
+static EVENTS: LazyLock<IntCounter> = LazyLock::new(|| {
+    register_int_counter!("apiserver_watch_events_total", "Events sent to watchers.")
+        .expect("a valid metric")
+});
 
 struct Watching {
     events: Box<dyn WatchEvents>,
     encoder: Encoder,
     leaving: Leaving,
     over: bool,
-    _guard: Guard,
+    recheck: Option<Box<Recheck>>,
 }
 
 /// Answers with the stream of a watch.
@@ -36,7 +42,7 @@ pub fn stream(
     accepted: Accepted,
     include: table::Include,
     leaving: Leaving,
-    guard: Guard,
+    recheck: Option<Box<Recheck>>,
 ) -> Response<Body> {
     let encoder = Encoder {
         info: answer.info,
@@ -45,7 +51,7 @@ pub fn stream(
         include,
         columns_sent: false,
     };
-    let state = Watching { events: answer.events, encoder, leaving, over: false, _guard: guard };
+    let state = Watching { events: answer.events, encoder, leaving, over: false, recheck };
     let frames = futures_util::stream::unfold(state, |mut state| async move {
         let frame = state.next().await?;
         Some((Ok(frame), state))
@@ -68,6 +74,11 @@ impl Watching {
             events = self.events.next() => events,
             () = self.leaving.due() => None,
         };
+        if let Some(recheck) = &self.recheck
+            && !recheck.is_allowed().await
+        {
+            return None;
+        }
         let events = match events {
             Some(events) => events,
             None => {
@@ -76,6 +87,7 @@ impl Watching {
                 vec![self.events.bookmark()?]
             }
         };
+        EVENTS.inc_by(events.len() as u64);
         let mut out = BytesMut::new();
         for event in &events {
             match self.encoder.frame(event, &mut out) {

@@ -27,6 +27,14 @@ pub struct ObjectKey {
     pub name: Arc<str>,
 }
 
+impl std::fmt::Display for ObjectKey {
+    /// As in kcp's logs: `cluster|namespace/name`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let slash = if self.namespace.is_empty() { "" } else { "/" };
+        write!(f, "{}|{}{slash}{}", self.cluster, self.namespace, self.name)
+    }
+}
+
 impl Ord for ObjectKey {
     fn cmp(&self, other: &Self) -> cmp::Ordering {
         part(self.cluster.as_str(), other.cluster.as_str())

@@ -5,6 +5,7 @@
 
 pub mod condition;
 mod log;
+mod metrics;
 mod mixed;
 mod prepared;
 pub mod pump;

@@ -15,6 +15,7 @@ use fp_schema::ResourceInfo;
 use fp_store::{Key, Outcome, Row, Store, Txn};
 
 use crate::condition::Condition;
+use crate::metrics::observe;
 use crate::prepared::Prepared;
 use crate::pump::{Counts, Pump};
 use crate::strings::Strings;
@@ -232,7 +233,7 @@ impl Shared {
 
     /// Every write goes through here, so that its outcome is known to [`Condition`].
     pub async fn commit(&self, txn: Txn) -> Result<Outcome, fp_store::Error> {
-        let outcome = self.store.commit(txn).await;
+        let outcome = observe("txn", self.store.commit(txn)).await;
         self.condition.wrote(&outcome);
         outcome
     }
@@ -274,7 +275,8 @@ impl Shared {
         key: &ObjectKey,
         at: Revision,
     ) -> Result<Option<Arc<Entry>>, Error> {
-        let row = self.store.get(&self.key(info, key)?, at).await.map_err(store_error)?;
+        let row =
+            observe("get", self.store.get(&self.key(info, key)?, at)).await.map_err(store_error)?;
         row.map(|row| self.decode_row(&row)).transpose()
     }
 
@@ -420,7 +422,7 @@ pub(crate) async fn list_history(
             limit: HISTORY_PAGE_ROWS,
             at,
         };
-        let rows = shared.store.list(page_query).await.map_err(store_error)?;
+        let rows = observe("list", shared.store.list(page_query)).await.map_err(store_error)?;
         for row in &rows.rows {
             let known = unchanged(row);
             let is_superseded = known.is_none();

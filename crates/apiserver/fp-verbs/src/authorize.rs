@@ -1,55 +1,17 @@
-//! The first step of every request: which verb it is, and whether the caller may.
+//! The errors of authorization.
 //!
-//! Sources: apiserver's `endpoints/request/requestinfo.go`, `endpoints/filters/authorization.go`,
+//! Sources: apiserver's `endpoints/filters/authorization.go`,
 //! `endpoints/handlers/responsewriters/errors.go`.
 
-use fp_auth::{Attributes, Authorizer, User, Verdict};
-use fp_base::ClusterScope;
+use fp_auth::{Attributes, Verdict};
 use fp_base::url::ResourcePath;
 use fp_object::names;
 use fp_object::status::{About, Status};
 
-use crate::request::{Query, Verb, first};
-
-/// Proof that the caller may make a request. Only then is its body read.
-pub struct Authorized(());
-
-/// Asks the authorizer about a resource request; one without a scope is outside every cluster.
-///
-/// # Errors
-/// Kubernetes' 403, or 400 for a name that no object can have.
-pub async fn check(
-    authorizer: &dyn Authorizer,
-    user: &User,
-    scope: Option<&ClusterScope>,
-    verb: Verb,
-    path: &ResourcePath,
-    query: &Query,
-) -> Result<Authorized, Status> {
+/// Rejects a name or namespace that no object can have.
+pub(crate) fn check_names(path: &ResourcePath) -> Result<(), Status> {
     check_segment("Namespace", path.namespace.as_deref())?;
-    check_segment("Name", path.name.as_deref())?;
-    // A collection request that selects one name is a request for that name (requestinfo.go).
-    let selected = match verb {
-        Verb::List | Verb::Watch | Verb::DeleteCollection => {
-            first(query, "fieldSelector").and_then(selected_name)
-        }
-        _ => None,
-    };
-    let attributes = Attributes {
-        user,
-        cluster: scope,
-        verb: verb.as_str(),
-        group: &path.group,
-        version: &path.version,
-        resource: &path.resource,
-        subresource: path.subresource.as_deref().unwrap_or(""),
-        namespace: path.namespace.as_deref().unwrap_or(""),
-        name: path.name.as_deref().or(selected).unwrap_or(""),
-        path: None,
-        deep: false,
-    };
-    let verdict = authorizer.authorize(&attributes).await;
-    if verdict.allowed() { Ok(Authorized(())) } else { Err(forbidden(&attributes, &verdict)) }
+    check_segment("Name", path.name.as_deref())
 }
 
 /// A name must be one segment of a path.
@@ -60,15 +22,6 @@ fn check_segment(what: &str, text: Option<&str>) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::bad_request(format!("{what} parameter invalid: {text:?}: {}", errors.join(";"))))
-}
-
-/// The name in `metadata.name=x`, if the selector has that term and the name is one.
-fn selected_name(selector: &str) -> Option<&str> {
-    selector.split(',').find_map(|term| {
-        let value = term.strip_prefix("metadata.name=")?;
-        let value = value.strip_prefix('=').unwrap_or(value);
-        (!value.is_empty() && !value.contains(['/', '%', '\\'])).then_some(value)
-    })
 }
 
 /// Kubernetes' 403. The user-given parts are escaped so that they cannot pass for HTML.
@@ -101,28 +54,16 @@ pub fn forbidden(asked: &Attributes<'_>, verdict: &Verdict) -> Status {
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
+    use fp_auth::User;
 
     use super::*;
-    use crate::request::Method;
+    use crate::request::{Action, Method};
 
     fn check(path: ResourcePath, query: &str, method: Method, want: Expect) {
         let query = fp_base::url::query_pairs(query);
-        let verb = Verb::of(method, &path, &query);
+        let action = Action::of_resource(method, path, &query);
         let user = User { name: "al<i>ce".into(), ..User::default() };
-        let selected = first(&query, "fieldSelector").and_then(selected_name);
-        let asked = Attributes {
-            user: &user,
-            cluster: None,
-            verb: verb.as_str(),
-            group: &path.group,
-            version: &path.version,
-            resource: &path.resource,
-            subresource: path.subresource.as_deref().unwrap_or(""),
-            namespace: path.namespace.as_deref().unwrap_or(""),
-            name: path.name.as_deref().or(selected).unwrap_or(""),
-            path: None,
-            deep: false,
-        };
+        let asked = action.attributes(&user, None);
         want.assert_eq(&forbidden(&asked, &Verdict::no_opinion("access denied")).message);
     }
 

@@ -113,7 +113,7 @@ fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<Raw, 
     }
 }
 
-fn read_protobuf(info: &ResourceInfo, body: &Bytes) -> Result<Object, proto::Error> {
+pub fn read_protobuf(info: &ResourceInfo, body: &Bytes) -> Result<Object, proto::Error> {
     let message = info.proto.expect("the caller has checked it");
     let envelope = proto::unwrap(body)?;
     let mut object = proto::decode_body(message, envelope.raw)?;

@@ -5,16 +5,21 @@
 //! `rounds`; which error becomes which `Status` is decided in [`status`].
 //! Deliberately absent: hyper, SQL, what a Workspace is.
 
+pub mod context;
 pub mod outbound;
 pub mod request;
 pub mod response;
 pub mod surface;
 
+mod audited;
 mod serve;
 
 pub mod authorize;
+pub mod fairness;
 pub mod memory;
+mod report;
 mod target;
+pub mod usage;
 
 mod conversion;
 mod lens;
@@ -51,6 +56,8 @@ mod scale;
 pub mod local;
 pub mod status;
 
+pub use context::RequestContext;
 pub use local::LocalClient;
+pub use report::ALL_REQUESTS;
 pub use serve::serve;
 pub use surface::{Directory, Located, Resolved, Resolver, Surface};

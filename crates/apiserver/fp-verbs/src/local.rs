@@ -1,12 +1,16 @@
 //! Verbs for callers in the process: controllers, bootstrap.
 //!
 //! The same pipeline as HTTP's, without its authorization: such a caller is the server itself.
-//! Admission still sees the user. Objects are given and taken in the version of the [`Gvr`].
+//! Admission still sees the user, and writes are traced and audited.
+//! Objects are given and taken in the version of the [`Gvr`].
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use fp_audit::{Level, Stage};
 use fp_auth::User;
+use fp_base::url::ResourcePath;
 use fp_base::{ClusterName, ClusterScope, Gr, Gvr, Revision};
 use fp_informer::Entry;
 use fp_object::meta::Meta;
@@ -14,11 +18,15 @@ use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_registry::{Freshness, Guard, ListQuery};
 use fp_schema::{ResourceInfo, Sub, VersionInfo};
+use tracing::Instrument;
 
 use crate::body::{self, Expected};
+use crate::context::{self, RequestContext};
 use crate::delete::{self, Gone};
+use crate::fairness::pacing::Pacer;
 use crate::fields::Author;
 use crate::options::{DeleteOptions, Propagation};
+use crate::request::{Action, Verb};
 use crate::status::{about, from_registry};
 use crate::surface::{Resolved, Surface};
 use crate::target::Target;
@@ -33,7 +41,7 @@ const MANAGER: &str = "kcp";
 /// A caller in the process.
 #[derive(Clone)]
 pub struct LocalClient {
-    surface: Surface,
+    surface: Arc<Surface>,
     user: Arc<User>,
     guards: Arc<[Guard]>,
 }
@@ -56,7 +64,7 @@ pub struct At<'a> {
 }
 
 impl LocalClient {
-    pub fn new(surface: Surface, user: Arc<User>) -> Self {
+    pub fn new(surface: Arc<Surface>, user: Arc<User>) -> Self {
         Self { surface, user, guards: Arc::new([]) }
     }
 
@@ -152,8 +160,13 @@ impl LocalClient {
         let mut unheard = Vec::new();
         let mut write = self.write(&scope, &info, at, Sub::Whole, &mut unheard)?;
         settle(&info, write.target.version, &mut object)?;
-        let stored = create::run(&mut write, object).await?;
-        content(&write, stored).await
+        let context =
+            self.begin(Verb::Create, at, Sub::Main, || Some(object.clone().into())).await?;
+        let work = pin!(async {
+            let stored = create::run(&mut write, object).await?;
+            content(&write, stored).await
+        });
+        run(context, work, |created| Some(created)).await
     }
 
     /// Replaces the object; its resourceVersion decides as for any client.
@@ -207,13 +220,17 @@ impl LocalClient {
         let info = self.found(at)?;
         self.compile(at, &info).await?;
         settle(&info, served(&info, gvr)?, &mut object)?;
-        self.change(&info, at, sub, &mut Replace::new(object)).await
+        let context = self.begin(Verb::Update, at, sub, || Some(object.clone().into())).await?;
+        let change = &mut Replace::new(object);
+        run(context, pin!(self.change(&info, at, sub, change)), |updated| Some(updated)).await
     }
 
     /// Applies a JSON merge patch to the newest object.
     pub async fn merge(&self, at: At<'_>, sub: Sub, patch: &Value) -> Result<Object, Status> {
         let body = serde_json::to_vec(patch).expect("a JSON value is JSON");
-        self.change(&self.found(at)?, at, sub, &mut Merge(body)).await
+        let (info, change) = (self.found(at)?, &mut Merge(body));
+        let context = self.begin(Verb::Patch, at, sub, || Some(patch.clone())).await?;
+        run(context, pin!(self.change(&info, at, sub, change)), |patched| Some(patched)).await
     }
 
     async fn change(
@@ -252,7 +269,8 @@ impl LocalClient {
             propagation,
             ..DeleteOptions::default()
         };
-        delete::run(&mut write, &options).await
+        let context = self.begin(Verb::Delete, at, Sub::Main, || None).await?;
+        run(context, pin!(delete::run(&mut write, &options)), |_| None).await
     }
 
     /// See [`fp_registry::Backend::purge`].
@@ -272,7 +290,33 @@ impl LocalClient {
         let (scope, info) = (ClusterScope::One(at.cluster.clone()), self.found(at)?);
         let mut unheard = Vec::new();
         let mut write = self.write(&scope, &info, at, Sub::Main, &mut unheard)?;
-        metadata::change(&mut write, uid, change).await
+        let context = self.begin(Verb::Patch, at, Sub::Main, || None).await?;
+        run(context, pin!(metadata::change(&mut write, uid, change)), |_| None).await
+    }
+
+    /// Builds the context of a write. `object` is only called if the audit policy asks for it.
+    async fn begin(
+        &self,
+        verb: Verb,
+        at: At<'_>,
+        sub: Sub,
+        object: impl FnOnce() -> Option<Value>,
+    ) -> Result<Box<RequestContext>, Status> {
+        let path = resource_path(at, sub);
+        let uri = format!("/clusters/{}{path}", at.cluster);
+        let action = Action::Resource { verb, path, selected_name: None };
+        let mut context =
+            Box::new(RequestContext::new(context::new_id(), self.surface.clone(), action));
+        context.uri = uri;
+        context.cluster = Some(ClusterScope::One(at.cluster.clone()));
+        context.set_caller(self.user.clone());
+        context.begin_audit().await?;
+        if let Some(record) = context.audit_at(Level::Request)
+            && let Some(object) = object()
+        {
+            record.set_request_object(object);
+        }
+        Ok(context)
     }
 
     fn write<'a>(
@@ -300,6 +344,46 @@ impl LocalClient {
         write.guards = &self.guards;
         write.author = Author::Manager(MANAGER.into());
         Ok(write)
+    }
+}
+
+/// Runs a write in its context. `returned` finds the response object for the audit record.
+async fn run<T>(
+    mut context: Box<RequestContext>,
+    work: Pin<&mut impl Future<Output = Result<T, Status>>>,
+    returned: fn(&T) -> Option<&Object>,
+) -> Result<T, Status> {
+    let mut pacer = Pacer::unlimited(context.meter.clone());
+    let result = pacer.run(work).instrument(context.span.clone()).await;
+    if let Some(record) = context.audit_at(Level::RequestResponse)
+        && let Some(object) = result.as_ref().ok().and_then(returned)
+    {
+        record.set_response_object(object.clone().into());
+    }
+    let (code, error) = match &result {
+        Ok(_) if context.action.verb() == Some(Verb::Create) => (201, None),
+        Ok(_) => (200, None),
+        Err(status) => (status.code, Some(status.clone())),
+    };
+    context.finish(Stage::ResponseComplete, code, error).await;
+    result
+}
+
+fn resource_path(at: At<'_>, sub: Sub) -> ResourcePath {
+    let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    ResourcePath {
+        group: at.gvr.group.to_string(),
+        version: at.gvr.version.to_string(),
+        resource: at.gvr.resource.to_string(),
+        identity: None,
+        namespace: given(at.namespace),
+        name: given(at.name),
+        subresource: given(match sub {
+            Sub::Main | Sub::Whole => "",
+            Sub::Status => "status",
+            Sub::Scale => "scale",
+            Sub::Other(name) => name,
+        }),
     }
 }
 

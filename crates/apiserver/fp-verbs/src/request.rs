@@ -1,13 +1,9 @@
 //! A request as the verbs take it.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use fp_auth::User;
+use fp_auth::{Attributes, User};
 use fp_base::ClusterScope;
 use fp_base::url::ResourcePath;
-
-use crate::memory::Share;
 
 /// The HTTP method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,13 +33,67 @@ pub enum Media {
 /// Query parameters, decoded, in order; duplicates kept (the first one counts, as in Go).
 pub type Query = Vec<(String, String)>;
 
-/// A resource request.
+/// What a request asks for. It is computed once, from the method and the URL.
+#[derive(Clone, Debug)]
+pub enum Action {
+    Resource {
+        verb: Verb,
+        path: ResourcePath,
+        /// The one name that a field selector restricts a collection request to.
+        selected_name: Option<String>,
+    },
+    /// Discovery, health and other paths. The verb is the method in lower case.
+    Path { verb: &'static str, path: String },
+}
+
+impl Action {
+    pub fn of_resource(method: Method, path: ResourcePath, query: &Query) -> Self {
+        let verb = Verb::of(method, &path, query);
+        let selector = first(query, "fieldSelector")
+            .filter(|_| matches!(verb, Verb::List | Verb::Watch | Verb::DeleteCollection));
+        Self::Resource {
+            verb,
+            path,
+            selected_name: selector.and_then(selected_name).map(Into::into),
+        }
+    }
+
+    /// The verb of a resource request.
+    pub fn verb(&self) -> Option<Verb> {
+        match self {
+            Self::Resource { verb, .. } => Some(*verb),
+            Self::Path { .. } => None,
+        }
+    }
+
+    /// The request as authorizers and the audit policy see it.
+    pub fn attributes<'a>(
+        &'a self,
+        user: &'a User,
+        cluster: Option<&'a ClusterScope>,
+    ) -> Attributes<'a> {
+        match self {
+            Self::Path { verb, path } => Attributes::of_path(user, cluster, verb, path),
+            Self::Resource { verb, path, selected_name } => Attributes {
+                user,
+                cluster,
+                verb: verb.as_str(),
+                group: &path.group,
+                version: &path.version,
+                resource: &path.resource,
+                subresource: path.subresource.as_deref().unwrap_or(""),
+                namespace: path.namespace.as_deref().unwrap_or(""),
+                name: path.name.as_deref().or(selected_name.as_deref()).unwrap_or(""),
+                path: None,
+                deep: false,
+            },
+        }
+    }
+}
+
+/// The options and the body of a request.
+#[derive(Default)]
 pub struct Request {
-    pub share: Share,
-    pub user: Arc<User>,
-    pub scope: ClusterScope,
-    pub method: Method,
-    pub path: ResourcePath,
     pub query: Query,
     pub body: Bytes,
     pub media: Option<Media>,
@@ -69,7 +119,7 @@ pub enum Verb {
 
 impl Verb {
     /// The verb of a resource request: a method, whether the URL names an object, and `watch=`.
-    pub fn of(method: Method, path: &ResourcePath, query: &Query) -> Self {
+    fn of(method: Method, path: &ResourcePath, query: &Query) -> Self {
         let named = path.name.is_some();
         match method {
             Method::Get if named => Self::Get,
@@ -96,6 +146,10 @@ impl Verb {
         }
     }
 
+    pub fn is_read(self) -> bool {
+        matches!(self, Self::Get | Self::List | Self::Watch)
+    }
+
     /// May span all clusters.
     pub fn is_collection_read(self) -> bool {
         matches!(self, Self::List | Self::Watch)
@@ -110,4 +164,13 @@ pub fn first<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
 /// A boolean parameter: everything but `0` and `false` is true.
 pub fn flag(query: &Query, name: &str) -> Option<bool> {
     first(query, name).map(|v| v != "0" && !v.eq_ignore_ascii_case("false"))
+}
+
+/// The name in `metadata.name=x`, if the selector has that term and the name is one.
+fn selected_name(selector: &str) -> Option<&str> {
+    selector.split(',').find_map(|term| {
+        let value = term.strip_prefix("metadata.name=")?;
+        let value = value.strip_prefix('=').unwrap_or(value);
+        (!value.is_empty() && !value.contains(['/', '%', '\\'])).then_some(value)
+    })
 }

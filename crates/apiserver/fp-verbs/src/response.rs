@@ -3,17 +3,10 @@
 use std::sync::Arc;
 
 use fp_object::Object;
-use fp_object::status::Status;
 use fp_schema::ResourceInfo;
 
 use crate::list::List;
 use crate::view::{View, WatchEvent};
-
-/// What a request came to. The warnings go with a refusal too.
-pub struct Answer {
-    pub result: Result<Response, Status>,
-    pub warnings: Vec<String>,
-}
 
 pub enum Response {
     /// One object, with the code to answer (200, 201, 202).

@@ -58,6 +58,7 @@ fn subject(review: &Object) -> User {
         name: text("user"),
         uid: text("uid"),
         impersonator: None,
+        attested_in: None,
         groups: list(review.at(&["spec", "groups"])),
         extra: extra
             .into_iter()

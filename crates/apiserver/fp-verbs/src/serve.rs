@@ -1,58 +1,72 @@
 //! One request that is allowed: resolution, then its verb.
 
+use std::sync::Arc;
+
+use fp_base::ClusterScope;
 use fp_base::url::ResourcePath;
 use fp_object::status::{About, Status};
 use fp_schema::{Origin, ResourceInfo, Sub, VersionInfo};
 
-use crate::authorize::Authorized;
+use crate::context::{Authorized, RequestContext};
+use crate::memory::Share;
 use crate::namespace::is_namespace;
-use crate::request::{Request, Verb};
-use crate::response::{Answer, Response};
+use crate::request::{Action, Request, Verb};
+use crate::response::Response;
 use crate::status::no_such_method;
-use crate::surface::{Resolved, Surface};
 use crate::target::Target;
 use crate::update::sub_of;
-use crate::{create, delete, get, list, patch, reviews, scale, update, watch};
+use crate::{audited, create, delete, get, list, patch, reviews, scale, update, watch};
 
-/// Answers a resource request.
-pub async fn serve(surface: &Surface, request: &Request, _: Authorized) -> Answer {
+/// Serves a resource request. Warnings are added to the context, even if the request fails.
+pub async fn serve(
+    context: &mut RequestContext,
+    share: &Share,
+    _: Authorized,
+) -> Result<Response, Status> {
+    check_wildcard(context)?;
+    let info = context.resource()?;
+    audited::record_request(context, &info);
     let mut warnings = Vec::new();
-    let result = route(surface, request, &mut warnings).await;
-    Answer { result, warnings }
+    let mut result = route(context, info, share, &mut warnings).await;
+    context.warnings.append(&mut warnings);
+    audited::record_response(context, &mut result, share).await;
+    result
+}
+
+/// Only lists and watches may span all clusters.
+fn check_wildcard(context: &RequestContext) -> Result<(), Status> {
+    match (&context.action, &context.cluster) {
+        (Action::Resource { verb, path, .. }, Some(ClusterScope::All))
+            if !verb.is_collection_read() =>
+        {
+            let name = path.name.as_deref().unwrap_or("");
+            let about = About { group: &path.group, resource: &path.resource, name };
+            let mut status = Status::method_not_allowed(about, verb.as_str());
+            status.message.push_str(" in the `*` logical cluster");
+            Err(status)
+        }
+        _ => Ok(()),
+    }
 }
 
 async fn route(
-    surface: &Surface,
-    request: &Request,
+    context: &RequestContext,
+    info: Arc<ResourceInfo>,
+    share: &Share,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
-    let path = &request.path;
-    let verb = Verb::of(request.method, path, &request.query);
-    let (user, scope) = (&request.user, &request.scope);
-    let name = path.name.as_deref().unwrap_or("");
-    if scope.one().is_none() && (!verb.is_collection_read() || path.subresource.is_some()) {
-        let about = About { group: &path.group, resource: &path.resource, name };
-        let mut status = Status::method_not_allowed(about, verb.as_str());
-        status.message.push_str(" in the `*` logical cluster");
-        return Err(status);
-    }
-    let identity = path.identity.as_deref();
-    let info = match surface.resolver.resolve(
-        scope,
-        &path.group,
-        &path.resource,
-        identity,
-        request.partial,
-    ) {
-        Resolved::Found(info) => info,
-        Resolved::Unknown => return Err(Status::no_such_resource()),
-        Resolved::Unavailable(why) => return Err(Status::unavailable(why)),
+    let (&Action::Resource { verb, ref path, .. }, Some(scope)) =
+        (&context.action, &context.cluster)
+    else {
+        return Err(Status::no_such_resource());
     };
+    let (surface, request) = (&*context.surface, &context.request);
+    let name = path.name.as_deref().unwrap_or("");
     surface.pool.compile(scope, &info).await?;
     let custom = info.strategy.is_none();
     let mixed = scope.one().is_none()
         && request.partial
-        && identity.is_none()
+        && path.identity.is_none()
         && custom
         && !matches!(info.origin, Origin::System { .. });
     let version = version(&info, &path.version, mixed)?;
@@ -60,8 +74,8 @@ async fn route(
     let sub = sub(&info, version, path.subresource.as_deref().unwrap_or(""), name)?;
     let target = Target {
         surface,
-        user,
-        share: Some(&request.share),
+        user: context.acting_user(),
+        share: Some(share),
         scope,
         info: &info,
         version,
@@ -158,8 +172,8 @@ async fn dispatch(
     }
     // A custom resource whose definition is going shows fewer verbs, but its objects' finalizers
     // must still be taken away.
-    let builtin = target.info.strategy.is_some();
-    if target.sub == Sub::Main && builtin && !target.info.verbs.contains(&verb.as_str()) {
+    let is_served = target.info.terminating || target.info.verbs.contains(&verb.as_str());
+    if target.sub == Sub::Main && !is_served {
         return Err(Status::method_not_allowed(target.about(), verb.as_str()));
     }
     match verb {

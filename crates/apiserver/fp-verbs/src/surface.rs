@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
+use fp_auth::{Attributes, Verdict};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
 use fp_informer::ObjectKey;
 use fp_schema::ResourceInfo;
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 pub use crate::conversion::memo::Memo as Converted;
 use crate::outbound::Outbound;
 use crate::pool::Pool;
+use crate::request::Action;
 use crate::turns::Turns;
+use crate::usage::Usage;
 
 /// One server's parts.
 #[derive(Clone)]
@@ -18,6 +22,9 @@ pub struct Surface {
     pub directory: Arc<dyn Directory>,
     pub resolver: Arc<dyn Resolver>,
     pub authorizer: Arc<dyn fp_auth::Authorizer>,
+    /// A virtual workspace authorizes its requests with a gate. `authorizer` then only decides what
+    /// comes up along the way, such as impersonation and access reviews.
+    pub gate: Option<Gate>,
     pub admission: fp_admission::Chain,
     pub backend: Arc<dyn fp_registry::Backend>,
     pub outbound: Outbound,
@@ -25,6 +32,22 @@ pub struct Surface {
     /// Turns of writers that have had a conflict, by object.
     pub writers: Arc<Turns<(Gr, ObjectKey)>>,
     pub pool: Arc<Pool>,
+    pub auditor: Option<Arc<fp_audit::Auditor>>,
+    pub usage: Arc<Usage>,
+}
+
+/// Decides whether a request may enter a virtual workspace, and as which user.
+pub type Gate = Arc<dyn for<'a> Fn(&'a Attributes<'a>) -> BoxFuture<'a, Verdict> + Send + Sync>;
+
+/// Derives the surface of a virtual workspace for one request.
+pub type DeriveSurface = Box<dyn Fn(&VirtualRequest<'_>) -> Surface + Send + Sync>;
+
+/// A request for `<mount>/<key>/clusters/<cluster>/...`.
+pub struct VirtualRequest<'a> {
+    /// Selects one instance of the virtual workspace, for example an initializer.
+    pub key: &'a str,
+    pub cluster: &'a ClusterScope,
+    pub action: &'a Action,
 }
 
 /// Where a path leads.
@@ -46,6 +69,9 @@ pub enum Located {
 pub trait Directory: Send + Sync + 'static {
     /// A path of one segment that is a cluster's name needs no lookup and is always `Cluster`.
     fn locate(&self, path: &ClusterPath) -> Located;
+
+    /// The path of a cluster's workspace, for logs and audit events.
+    fn workspace_path(&self, cluster: &ClusterName) -> Option<String>;
 
     /// Turns true when open watches of a resource end: its cluster has become inactive or is being
     /// deleted, or, for watches over all clusters, any has become inactive. `None`: they go on.
@@ -86,4 +112,8 @@ pub trait Resolver: Send + Sync + 'static {
     /// Turns true when open watches end because the resource is defined otherwise than by `info`.
     /// `None`: they go on.
     fn ends(&self, scope: &ClusterScope, info: &ResourceInfo) -> Option<watch::Receiver<bool>>;
+    /// Whether these are the resources of a virtual workspace. kcp's discovery differs there.
+    fn is_virtual(&self) -> bool {
+        false
+    }
 }

@@ -87,14 +87,14 @@ pub fn start(
     let mut feeds = Feeds { world: world.clone(), routes: Vec::new(), watches: Vec::new() };
     world.owners.clear();
     for controller in controllers {
-        let queue = runner.queue();
+        let queue = runner.queue(controller.name);
         runner.start((controller.make)(world.clone()), queue.clone());
         feeds.watches.extend(controller.watch.map(|watch| (watch, queue.clone())));
         for route in controller.routes {
             let feed = match route.keys {
                 Keys::Own | Keys::Change(_) => queue.clone(),
                 Keys::Lookup(lookup) => {
-                    let inbox = runner.queue();
+                    let inbox = runner.queue(&format!("{}/{}", controller.name, route.resource));
                     let mapper = Mapper {
                         name: controller.name,
                         world: world.clone(),

@@ -39,6 +39,16 @@ pub enum Phase {
 }
 
 impl Phase {
+    pub const ALL: [Self; 7] = [
+        Self::Scheduling,
+        Self::Initializing,
+        Self::Ready,
+        Self::Unavailable,
+        Self::Inactive,
+        Self::Terminating,
+        Self::Deleting,
+    ];
+
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Scheduling => "Scheduling",
@@ -185,6 +195,8 @@ impl std::fmt::Display for TypeRef {
 pub struct WorkspaceTypeSpec {
     pub initializer: bool,
     pub terminator: bool,
+    pub initializer_permissions: Vec<fp_auth::PolicyRule>,
+    pub terminator_permissions: Vec<fp_auth::PolicyRule>,
     pub extend: Extend,
     pub additional_workspace_labels: BTreeMap<String, String>,
     pub default_child_workspace_type: Option<TypeRef>,

@@ -6,11 +6,11 @@
 //!
 //! Invariant: whoever is not let into a workspace gets the same words whether it exists or not.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 use fp_auth::rbac::{Rbac, Sources};
-use fp_auth::{Attributes, Authorizer, Rules, User, Verdict, effective};
+use fp_auth::{Attributes, Authorizer, Check, Decision, Rules, User, Verdict, effective};
 use fp_base::{ClusterName, ClusterScope};
 
 use crate::api::{ApiExportSpec, Phase};
@@ -27,7 +27,11 @@ pub const NOT_LET_IN: &str =
     "the workspace does not exist, or you are not let in (verb \"access\" on \"/\")";
 
 /// Paths that concern the shard and no workspace.
-const SHARD_PATHS: [&str; 1] = ["/metrics"];
+const SHARD_PATHS: [&str; 3] = ["/metrics", "/debug/pprof/heap", "/debug/pprof/profile"];
+
+const NO_ROLE: &str = "no role allows it";
+
+static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names::system::ADMIN));
 
 /// The authorizer of everyone but `system:masters`.
 pub struct Workspaces {
@@ -70,30 +74,24 @@ impl Authorizer for Workspaces {
         let Some(cluster) = attributes.cluster.and_then(ClusterScope::one) else {
             return Verdict::no_opinion(DENIED);
         };
-        match self.decide(cluster, attributes) {
+        let mut checks = Vec::with_capacity(6);
+        let verdict = match self.decide(cluster, attributes, &mut checks) {
             Ok(()) => Verdict::allow(GRANTED),
             Err(refusal) => {
-                let (verb, resource) =
-                    (attributes.verb, attributes.path.unwrap_or(attributes.resource));
-                let user = &attributes.user.name;
-                tracing::debug!(%cluster, user, verb, resource, reason = refusal.logged, "request refused");
-                let verdict = if refusal.final_ {
-                    Verdict::deny(DENIED)
-                } else {
-                    Verdict::no_opinion(DENIED)
-                };
-                verdict.with_hint(refusal.hint)
+                checks.last_mut().expect("a check has failed").reason = refusal.logged.into();
+                let decision = if refusal.final_ { Decision::Deny } else { Decision::NoOpinion };
+                Verdict::new(decision, DENIED).with_hint(refusal.hint)
             }
-        }
+        };
+        Verdict { checks, ..verdict }
     }
 
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {
         let Some(cluster) = cluster.one() else { return Rules::default() };
-        let admin = ClusterName::system(names::system::ADMIN);
-        let bootstrap = Sources { bindings: &admin, roles: &[&admin] };
+        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
         let (mut rules, mut is_complete) = self.rbac.rules(bootstrap, user, cluster, namespace);
-        if *cluster != admin {
-            let local = Sources { bindings: cluster, roles: &[cluster, &admin] };
+        if *cluster != *ADMIN {
+            let local = Sources { bindings: cluster, roles: &[cluster, &ADMIN] };
             let (more, are_all) = self.rbac.rules(local, user, cluster, namespace);
             rules.extend(more);
             is_complete &= are_all;
@@ -104,19 +102,30 @@ impl Authorizer for Workspaces {
 }
 
 impl Workspaces {
-    fn decide(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
+    /// Runs the checks in order, and lists them in `checks` under kcp's names.
+    fn decide(
+        &self,
+        cluster: &ClusterName,
+        asked: &Attributes<'_>,
+        checks: &mut Vec<Check>,
+    ) -> Step {
+        let mut check = |name, step: Step| {
+            checks.push(Check { name, reason: "passed".into() });
+            step
+        };
         if asked.deep && !cluster.is_system() {
             // The review asks about a right in this cluster, not whether its subject may enter.
-            system_crd_status(asked)?;
-            return self.rbac(cluster, asked);
+            check("03-systemcrd", system_crd_status(asked))?;
+            return self.rbac(cluster, asked, checks);
         }
-        self.required_groups(cluster, asked.user)?;
-        if self.content(cluster, asked)? == Content::Attested {
+        check("01-requiredgroups", self.required_groups(cluster, asked.user))?;
+        check("02-content", self.content(cluster, asked))?;
+        check("03-systemcrd", system_crd_status(asked))?;
+        check("04-maxpermissionpolicy", self.maximal_permission_policy(cluster, asked))?;
+        if is_attested(asked.user, cluster) {
             return Ok(());
         }
-        system_crd_status(asked)?;
-        self.maximal_permission_policy(cluster, asked)?;
-        self.rbac(cluster, asked)
+        self.rbac(cluster, asked, checks)
     }
 
     fn required_groups(&self, cluster: &ClusterName, user: &User) -> Step {
@@ -138,46 +147,37 @@ impl Workspaces {
         Err(Refusal::gate(format!("user is not a member of required groups: {required}")).deny())
     }
 
-    fn content(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Result<Content, Refusal> {
+    fn content(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
         if asked.path.is_some_and(|path| SHARD_PATHS.contains(&path)) {
-            return Ok(Content::Entered);
+            return Ok(());
         }
         if cluster.is_system() {
             return Err(Refusal::gate("system clusters are for system:masters"));
         }
         let user = asked.user;
         if effective::in_group(user, cluster, groups::LOGICAL_CLUSTER_ADMIN) {
-            return Ok(Content::Entered);
+            return Ok(());
         }
         let facts = self
             .clusters
             .get(cluster)
             .ok_or_else(|| Refusal::gate("LogicalCluster not found").deny())?;
-        match facts.phase {
-            Phase::Scheduling | Phase::Unavailable => {
-                return Err(Refusal::gate(format!(
-                    "not permitted due to phase {:?}",
-                    facts.phase.as_str()
-                )));
-            }
-            // The lifecycle virtual workspace checks the user against the WorkspaceType's
-            // permissions before it adds such a group. Clients cannot claim one.
-            Phase::Initializing | Phase::Terminating | Phase::Deleting
-                if has_lifecycle_group(user) =>
-            {
-                return Ok(Content::Attested);
-            }
-            _ => {}
+        if matches!(facts.phase, Phase::Scheduling | Phase::Unavailable) {
+            let phase = facts.phase.as_str();
+            return Err(Refusal::gate(format!("not permitted due to phase {phase:?}")));
+        }
+        if is_attested(user, cluster) {
+            return Ok(());
         }
         if effective::is_service_account(user) && effective::in_scope(user, cluster.as_str()) {
-            return Ok(Content::Entered);
+            return Ok(());
         }
         let access = Attributes {
             deep: asked.deep,
             ..Attributes::of_path(asked.user, asked.cluster, "access", "/")
         };
         if self.allowed(cluster, cluster, &access) {
-            return Ok(Content::Entered);
+            return Ok(());
         }
         Err(Refusal::gate("no verb=access permission on /"))
     }
@@ -195,8 +195,12 @@ impl Workspaces {
         let Some(home) = home else {
             return Err(Refusal::denied(format!("the cluster of export {name} is not known")));
         };
-        // Without the export, nobody knows what its policy allowed.
+        // Without the export, its policy is unknown. kcp then allows everything; we only let
+        // consumers read and delete what they have.
         let Some(export) = self.exports.get(fp_schema::CUSTOM_RESOURCES, &home, &name) else {
+            if matches!(asked.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
+                return Ok(());
+            }
             return Err(Refusal::denied(format!("export {home}:{name} no longer exists")));
         };
         let policy = export.value.maximal_permission_policy.as_ref();
@@ -224,27 +228,25 @@ impl Workspaces {
         requested: &ClusterName,
         asked: &Attributes<'_>,
     ) -> bool {
-        let admin = ClusterName::system(names::system::ADMIN);
-        let local = Sources { bindings: rules_of, roles: &[rules_of, &admin] };
-        let bootstrap = Sources { bindings: &admin, roles: &[&admin] };
-        let allows = |sources| self.rbac.allowed_by(sources, requested, asked).is_some();
+        let local = Sources { bindings: rules_of, roles: &[rules_of, &ADMIN] };
+        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
+        let allows = |sources| self.rbac.allows(sources, requested, asked);
         allows(bootstrap) || allows(local)
     }
 
-    fn rbac(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
-        if self.allowed(cluster, cluster, asked) {
-            return Ok(());
+    /// The same for the request itself. The check names the binding that allows it.
+    fn rbac(&self, cluster: &ClusterName, asked: &Attributes<'_>, checks: &mut Vec<Check>) -> Step {
+        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
+        let local = Sources { bindings: cluster, roles: &[cluster, &ADMIN] };
+        for (name, sources) in [("05-bootstrap", bootstrap), ("05-local", local)] {
+            if let Some(binding) = self.rbac.allowed_by(sources, cluster, asked) {
+                checks.push(Check { name, reason: binding.into() });
+                return Ok(());
+            }
+            checks.push(Check { name, reason: NO_ROLE.into() });
         }
-        Err(Refusal::denied("no role allows it"))
+        Err(Refusal::denied(NO_ROLE))
     }
-}
-
-#[derive(PartialEq)]
-enum Content {
-    /// The caller may enter; RBAC says what it may do.
-    Entered,
-    /// A virtual workspace has checked the request.
-    Attested,
 }
 
 /// Only the server itself (which is a master) writes these.
@@ -259,19 +261,18 @@ fn system_crd_status(asked: &Attributes<'_>) -> Step {
     Ok(())
 }
 
-fn has_lifecycle_group(user: &User) -> bool {
-    let lifecycle = |g: &String| {
-        g.starts_with(groups::INITIALIZER_PREFIX) || g.starts_with(groups::TERMINATOR_PREFIX)
-    };
-    user.groups.iter().any(lifecycle)
+/// Whether a virtual workspace has checked the request against a WorkspaceType's permissions. kcp
+/// trusts a group for this, which any identity provider could issue.
+fn is_attested(user: &User, cluster: &ClusterName) -> bool {
+    user.attested_in.as_ref() == Some(cluster)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::testing::{entry, key};
+    use fp_auth::AUTHENTICATED;
     use fp_auth::rbac::Kind;
-    use fp_auth::{AUTHENTICATED, Decision};
     use serde_json::{Value, json};
 
     struct World(Workspaces);
@@ -341,7 +342,7 @@ mod tests {
                 path,
                 deep,
             };
-            let step = self.0.decide(scope.one().unwrap(), &attributes);
+            let step = self.0.decide(scope.one().unwrap(), &attributes, &mut Vec::new());
             let got = match step {
                 Ok(()) => "allowed".to_owned(),
                 Err(r) => format!("{}{}", r.logged, if r.final_ { "!" } else { "" }),
@@ -378,6 +379,9 @@ mod tests {
             "allowed",
         );
         let initializer = User::new("vw", &["system:kcp:initializer:root:x"]);
+        world.check(&initializer, "dying", "delete secrets", "no verb=access permission on /");
+        let initializer =
+            User { attested_in: Some(crate::testing::cluster("dying")), ..initializer };
         world.check(&initializer, "dying", "delete secrets", "allowed");
         world.check(&initializer, "team", "delete secrets", "no verb=access permission on /");
         world.check(&bob, "root", "get /metrics", "no role allows it");

@@ -142,6 +142,19 @@ impl Paths {
         agrees.then(|| owner.clone())
     }
 
+    /// The phase of every Workspace that has a cluster.
+    pub fn workspace_phases(&self) -> Vec<Phase> {
+        let state = self.state.read();
+        let parents = state.tenancy.as_ref().and_then(|identity| state.workspaces.get(identity));
+        let leaves = parents.into_iter().flat_map(HashMap::values).flat_map(HashMap::values);
+        let phase = |leaf: &Leaf| match leaf {
+            Leaf::Cluster { phase, .. } => *phase,
+            Leaf::Mount(_) => Phase::Ready,
+            Leaf::Unavailable => Phase::Unavailable,
+        };
+        leaves.map(phase).collect()
+    }
+
     /// Whether all content of a cluster is being deleted.
     pub fn is_being_emptied(&self, cluster: &ClusterName) -> bool {
         self.clusters.get(cluster).is_some_and(|facts| facts.phase == Phase::Deleting)
@@ -223,6 +236,10 @@ impl Directory for Paths {
             Some(Err(located)) => located,
             None => Located::Unknown,
         }
+    }
+
+    fn workspace_path(&self, cluster: &ClusterName) -> Option<String> {
+        self.path(cluster)
     }
 
     fn ends(&self, scope: &ClusterScope, gr: &Gr) -> Option<watch::Receiver<bool>> {

@@ -100,6 +100,9 @@ const ANYONE: Source = Source::From(Writer::Anyone);
 const ADMINISTRATORS: Source = Source::From(Writer::Administrators);
 const SERVER: Source = Source::From(Writer::Server);
 
+/// The name of the admission plugin that enforces the rules.
+pub const PLUGIN: &str = "kcp.io/TrustedMetadata";
+
 pub const RULES: &[Rule] = &[
     rule(EVERY, Key::Annotation(names::CLUSTER), Source::StorageKey),
     rule(EVERY, Key::Annotation(names::PATH), Source::Admission),

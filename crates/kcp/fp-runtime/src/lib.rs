@@ -5,8 +5,9 @@
 //! key nor its worker.
 //! Deliberately absent: any controller, any kind.
 
+mod metrics;
 pub mod queue;
 pub mod reconciler;
 
 pub use queue::Queue;
-pub use reconciler::{Error, Next, Reconciler, Runner, panics};
+pub use reconciler::{Error, Next, Reconciler, Runner};

@@ -8,7 +8,7 @@
 //! only keys of clusters that no other worker is busy with.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -19,6 +19,8 @@ use fp_informer::ObjectKey;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
+
+use crate::metrics::Metrics;
 
 /// The first retry's delay; doubles with every failure.
 pub const RETRY_FIRST: Duration = Duration::from_millis(5);
@@ -32,16 +34,16 @@ const CAPACITY_KEPT: usize = 256;
 #[derive(Default)]
 struct State {
     ready: FairQueue<ClusterName, ObjectKey>,
-    /// Keys in `ready`, or to be added again when their worker is done.
-    dirty: HashSet<ObjectKey>,
+    /// Keys in `ready`, or to be added again when their worker is done, and since when they wait.
+    dirty: HashMap<ObjectKey, Instant>,
     /// Keys that are neither `dirty` nor worked on: the last written comes first, and of those
     /// written at once the one that was added first.
     backlog: BTreeMap<(Reverse<Revision>, u64), ObjectKey>,
     /// When each key of the backlog was written, and its number.
     written: HashMap<ObjectKey, (Revision, u64)>,
     /// Keys that workers are busy with. The value is the write revision if the key came from the
-    /// backlog.
-    working: HashMap<ObjectKey, Option<Revision>>,
+    /// backlog, and when the work began.
+    working: HashMap<ObjectKey, (Option<Revision>, Instant)>,
     /// How many keys of each cluster workers are busy with, the backlog apart.
     busy: HashMap<ClusterName, usize>,
     /// Workers that wait for a key.
@@ -56,8 +58,8 @@ struct State {
 }
 
 /// The queue of one controller. It holds each key once, so its bound is the number of objects.
-#[derive(Default)]
 pub struct Queue {
+    pub(crate) metrics: Metrics,
     state: Mutex<State>,
     changed: Notify,
     backlogged: Notify,
@@ -66,13 +68,23 @@ pub struct Queue {
 
 impl Queue {
     /// A queue that counts its keys that have changed and wait for a worker in `n_waiting`.
-    pub fn counted(n_waiting: Arc<AtomicUsize>) -> Self {
-        Self { n_waiting, ..Self::default() }
+    pub fn new(name: &str, n_waiting: Arc<AtomicUsize>) -> Self {
+        let (state, changed, backlogged) = Default::default();
+        Self { metrics: Metrics::of(name), state, changed, backlogged, n_waiting }
+    }
+
+    pub(crate) fn update_gauges(&self) {
+        let state = self.state.lock();
+        let depth = if state.closed { 0 } else { state.dirty.len() + state.backlog.len() };
+        let longest = state.working.values().map(|(_, began)| began.elapsed()).max();
+        self.metrics.depth.set(depth as f64);
+        self.metrics.longest_running.set(longest.unwrap_or_default().as_secs_f64());
     }
 
     /// Adds a key, to be worked on as soon as a worker is free.
     pub fn add(&self, key: ObjectKey) {
         if self.state.lock().add(key) {
+            self.metrics.adds.inc();
             self.n_waiting.fetch_add(1, Ordering::Relaxed);
             self.changed.notify_one();
         }
@@ -81,6 +93,7 @@ impl Queue {
     /// Adds a key of what was there when the controller began, with when it was written.
     pub fn add_behind(&self, key: ObjectKey, written: Revision) {
         if self.state.lock().add_behind(key, written) {
+            self.metrics.adds.inc();
             self.backlogged.notify_one();
         }
     }
@@ -101,13 +114,13 @@ impl Queue {
         let mut state = self.state.lock();
         let ((Reverse(written), _), key) = state.backlog.pop_first()?;
         state.written.remove(&key);
-        state.working.insert(key.clone(), Some(written));
+        state.working.insert(key.clone(), (Some(written), Instant::now()));
         Some(key)
     }
 
     /// When a key that is worked on was written, if it is of the backlog.
     pub fn behind(&self, key: &ObjectKey) -> Option<Revision> {
-        self.state.lock().working.get(key).copied().flatten()
+        self.state.lock().working.get(key)?.0
     }
 
     /// Adds a key after a delay; an earlier due time that it already has stays.
@@ -130,6 +143,7 @@ impl Queue {
 
     /// Adds a key after its back-off, which grows with every call until [`Queue::forget`].
     pub fn retry(&self, key: ObjectKey) {
+        self.metrics.retries.inc();
         self.back_off(key, RETRY_FIRST);
     }
 
@@ -167,7 +181,8 @@ impl Queue {
                 }
                 let promoted = state.promote(Instant::now());
                 self.n_waiting.fetch_add(promoted, Ordering::Relaxed);
-                if let Some(key) = state.take() {
+                if let Some((key, waited)) = state.take() {
+                    self.metrics.queue_duration.observe(waited.as_secs_f64());
                     // The next worker that looks must not count this one.
                     state.n_free -= 1;
                     std::mem::forget(free);
@@ -193,7 +208,7 @@ impl Queue {
         let mut state = self.state.lock();
         state.release(key);
         state.shrink();
-        if state.dirty.contains(key) {
+        if state.dirty.contains_key(key) {
             state.ready.push(&key.cluster, key.clone());
             self.n_waiting.fetch_add(1, Ordering::Relaxed);
         }
@@ -233,26 +248,28 @@ impl State {
         if let Some((written, number)) = self.written.remove(&key) {
             self.backlog.remove(&(Reverse(written), number));
         }
-        if !self.dirty.insert(key.clone()) || self.working.contains_key(&key) {
+        let n_dirty = self.dirty.len();
+        self.dirty.entry(key.clone()).or_insert_with(Instant::now);
+        if self.dirty.len() == n_dirty || self.working.contains_key(&key) {
             return false;
         }
         self.ready.push(&key.cluster.clone(), key);
         true
     }
 
-    /// The next key for a worker.
-    fn take(&mut self) -> Option<ObjectKey> {
+    /// The next key for a worker, and how long it has waited.
+    fn take(&mut self) -> Option<(ObjectKey, Duration)> {
         let (is_last, busy) = (self.n_free == 1, &self.busy);
         let key = self.ready.pop_of(|cluster| !is_last || !busy.contains_key(cluster))?;
-        self.dirty.remove(&key);
-        self.working.insert(key.clone(), None);
+        let waited = self.dirty.remove(&key).map_or(Duration::ZERO, |since| since.elapsed());
+        self.working.insert(key.clone(), (None, Instant::now()));
         *self.busy.entry(key.cluster.clone()).or_default() += 1;
-        Some(key)
+        Some((key, waited))
     }
 
     /// Notes that nobody works on a key any longer.
     fn release(&mut self, key: &ObjectKey) {
-        if self.working.remove(key) != Some(None) {
+        if !matches!(self.working.remove(key), Some((None, _))) {
             return;
         }
         if let Some(n) = self.busy.get_mut(&key.cluster) {
@@ -266,10 +283,10 @@ impl State {
     /// True when the backlog has grown.
     fn add_behind(&mut self, key: ObjectKey, written: Revision) -> bool {
         if self.working.contains_key(&key) {
-            self.dirty.insert(key);
+            self.dirty.entry(key).or_insert_with(Instant::now);
             return false;
         }
-        if self.dirty.contains(&key) {
+        if self.dirty.contains_key(&key) {
             return false;
         }
         if let Some(&(before, number)) = self.written.get(&key) {
@@ -337,7 +354,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_key_is_worked_on_once_at_a_time() {
-        let queue = Queue::default();
+        let queue = Queue::new("test", Arc::default());
         queue.add(key("a"));
         queue.add(key("a"));
         queue.add(of("other", "b"));
@@ -352,7 +369,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn no_cluster_takes_all_workers() {
-        let queue = Arc::new(Queue::default());
+        let queue = Arc::new(Queue::new("test", Arc::default()));
         let worker = || {
             let queue = queue.clone();
             tokio::spawn(async move { queue.next().await.expect("it is open") })
@@ -383,7 +400,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_backlog_is_beside_what_changes_and_the_last_written_first() {
-        let queue = Queue::default();
+        let queue = Queue::new("test", Arc::default());
         for (name, written) in
             [("a", 1), ("c", 3), ("b", 2), ("d", 4), ("b", 5), ("e", 0), ("_", 0)]
         {
@@ -416,7 +433,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_key_of_the_backlog_is_worked_on_once_at_a_time() {
-        let queue = Queue::default();
+        let queue = Queue::new("test", Arc::default());
         queue.add_behind(key("a"), Revision(1));
         assert_eq!(queue.take_behind(), Some(key("a")));
         queue.add_behind(key("a"), Revision(2));
@@ -430,7 +447,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn delays_and_back_off() {
-        let queue = Queue::default();
+        let queue = Queue::new("test", Arc::default());
         let start = Instant::now();
         queue.add_after(key("late"), Duration::from_secs(60));
         queue.add_after(key("late"), Duration::from_secs(5));

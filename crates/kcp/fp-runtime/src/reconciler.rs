@@ -2,8 +2,8 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use fp_informer::ObjectKey;
@@ -12,7 +12,8 @@ use futures_util::FutureExt;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, error, warn};
+use tracing::field::Empty;
+use tracing::{Instrument, debug, info, info_span, trace, warn};
 
 use crate::queue::Queue;
 
@@ -22,13 +23,9 @@ const BACKLOG_PASSES: usize = 4;
 /// How long such a pass lets go first what has changed, most of it by the passes before.
 const BACKLOG_WAIT: Duration = Duration::from_millis(20);
 
-/// Passes that have panicked, of all controllers and since the process started.
-static PANICS: AtomicU64 = AtomicU64::new(0);
-
-/// How many passes have panicked since the process started.
-pub fn panics() -> u64 {
-    PANICS.load(Ordering::Relaxed)
-}
+/// A reconcile that takes longer is logged.
+const SLOW: Duration = Duration::from_secs(1);
+const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What to do with the key after a pass that did not fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +68,7 @@ pub trait Reconciler: Send + Sync + 'static {
 #[derive(Default)]
 pub struct Runner {
     tasks: JoinSet<()>,
+    gauges: JoinSet<()>,
     queues: Vec<Arc<Queue>>,
     backlog: Arc<Backlog>,
 }
@@ -90,8 +88,8 @@ impl Default for Backlog {
 
 impl Runner {
     /// A queue for [`Runner::start`].
-    pub fn queue(&self) -> Arc<Queue> {
-        Arc::new(Queue::counted(self.backlog.n_waiting.clone()))
+    pub fn queue(&self, name: &str) -> Arc<Queue> {
+        Arc::new(Queue::new(name, self.backlog.n_waiting.clone()))
     }
 
     /// Starts the workers of one reconciler over `queue`.
@@ -100,6 +98,7 @@ impl Runner {
             self.tasks.spawn(work(reconciler.clone(), queue.clone()));
         }
         self.tasks.spawn(work_off(reconciler, queue.clone(), self.backlog.clone()));
+        self.gauges.spawn(update_gauges(queue.clone()));
         self.queues.push(queue);
     }
 
@@ -117,6 +116,7 @@ impl Runner {
             queue.close();
         }
         while self.tasks.join_next().await.is_some() {}
+        self.queues.iter().for_each(|queue| queue.update_gauges());
     }
 }
 
@@ -142,37 +142,47 @@ async fn work_off(reconciler: Arc<dyn Reconciler>, queue: Arc<Queue>, backlog: A
     }
 }
 
+async fn update_gauges(queue: Arc<Queue>) {
+    loop {
+        // All queues wake up at the same moment.
+        let into_second = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+        sleep(GAUGE_INTERVAL - Duration::from_nanos(into_second.into())).await;
+        queue.update_gauges();
+    }
+}
+
 async fn pass(reconciler: &dyn Reconciler, queue: &Queue, key: ObjectKey) {
-    match caught(reconciler, &key).await {
+    let (controller, began) = (reconciler.name(), Instant::now());
+    let span =
+        info_span!("reconcile", controller, cluster = %key.cluster, %key, otel.status_code = Empty);
+    // The panic hook has logged where a panic happened.
+    let outcome =
+        AssertUnwindSafe(reconciler.reconcile(&key)).catch_unwind().instrument(span.clone()).await;
+    let outcome =
+        outcome.inspect_err(|_| queue.metrics.panics.inc()).unwrap_or(Err(Error::Panicked));
+    let took = began.elapsed();
+    queue.metrics.work_duration.observe(took.as_secs_f64());
+    match &outcome {
+        Ok(_) if took >= SLOW => info!(controller, %key, ?took, "reconcile was slow"),
+        Ok(_) => trace!(controller, %key, ?took, "reconciled"),
+        Err(Error::Api(error)) if matches!(error.code, 404 | 409) => {
+            debug!(controller, %key, ?took, %error, "reconcile saw a stale object");
+        }
+        Err(error) => {
+            span.record("otel.status_code", "error");
+            warn!(controller, %key, ?took, %error, "reconcile failed");
+        }
+    }
+    match outcome {
         Ok(Next::Done) => queue.forget(&key),
         Ok(Next::After(delay)) => {
             queue.forget(&key);
             queue.add_after(key.clone(), delay);
         }
         Ok(Next::Later) => queue.look_later(key.clone()),
-        Err(Error::Api(status)) if matches!(status.code, 404 | 409) => {
-            debug!(controller = reconciler.name(), ?key, %status, "pass is retried");
-            queue.retry(key.clone());
-        }
-        Err(error @ Error::Panicked) => {
-            error!(controller = reconciler.name(), cluster = %key.cluster, namespace = %key.namespace, name = %key.name, %error, "pass is retried");
-            queue.retry(key.clone());
-        }
-        Err(error) => {
-            warn!(controller = reconciler.name(), cluster = %key.cluster, name = %key.name, %error, "pass failed");
-            queue.retry(key.clone());
-        }
+        Err(_) => queue.retry(key.clone()),
     }
     queue.done(&key);
-}
-
-/// A pass whose panic is an error like any other. The panic hook has printed where it happened.
-async fn caught(reconciler: &dyn Reconciler, key: &ObjectKey) -> Result<Next, Error> {
-    let pass = AssertUnwindSafe(reconciler.reconcile(key)).catch_unwind();
-    pass.await.unwrap_or_else(|_panic| {
-        PANICS.fetch_add(1, Ordering::Relaxed);
-        Err(Error::Panicked)
-    })
 }
 
 #[cfg(test)]
@@ -216,11 +226,11 @@ mod tests {
             namespace: "".into(),
             name: name.into(),
         };
-        let before = panics();
+        let before = crate::metrics::Metrics::of("test").panics.get();
         for backlog in [false, true] {
             let fragile = Arc::new(Fragile::default());
             let mut runner = Runner::default();
-            let queue = runner.queue();
+            let queue = runner.queue("test");
             runner.start(fragile.clone(), queue.clone());
             for name in ["bad", "good"] {
                 match backlog {
@@ -233,6 +243,6 @@ mod tests {
             runner.stop().await;
             assert_eq!(*fragile.done.lock(), ["good", "bad"]);
         }
-        assert_eq!(panics() - before, 4);
+        assert_eq!(crate::metrics::Metrics::of("test").panics.get() - before, 4);
     }
 }

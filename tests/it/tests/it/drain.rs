@@ -177,7 +177,9 @@ fn late_requests_are_refused_while_one_in_flight_completes() {
     slow.write(head.as_bytes());
     server.until("the request is in flight", || {
         let metrics = server.master("GET", "/metrics", &serde_json::Value::Null).text();
-        metrics.contains("apiserver_current_inflight_requests 2\n").then_some(())
+        metrics
+            .contains("apiserver_current_inflight_requests{request_kind=\"mutating\"} 1\n")
+            .then_some(())
     });
     server.terminate();
     let refused = server.until("requests are refused", || {

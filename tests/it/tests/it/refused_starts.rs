@@ -146,7 +146,7 @@ fn a_missing_database_file() {
     Server::start_in(&root, &[]).expect("start afresh");
 }
 
-/// Whoever relies on a quota or an audit log must not get a server without.
+/// Whoever relies on a quota must not get a server without.
 #[test]
 fn guards_that_are_not_enforced() {
     let (_dir, root) = used_root();
@@ -155,10 +155,7 @@ fn guards_that_are_not_enforced() {
     let told = refusal(&mut start_in(&root));
     assert!(told.contains("resourcequotas \"q\" in cluster root"), "{told}");
     assert!(told.contains("--accept-unenforced=quota"), "{told}");
-    let audit = "--audit-log-path=/nowhere";
-    let told = refusal(start_in(&root).args(["--accept-unenforced=quota", audit]));
-    assert!(told.contains("--accept-unenforced=audit"), "{told}");
-    let accepting = ["--accept-unenforced=quota,audit", audit];
+    let accepting = ["--accept-unenforced=quota"];
     Server::start_in(&root, &accepting).expect("start all the same");
 }
 

@@ -1,18 +1,15 @@
 //! `/openapi/v2`: what a cluster serves in one document, as JSON or as gnostic's protobuf
 //! (`kube-openapi/pkg/handler/handler.go`).
 
+use fp_builtin::openapi::described;
 use fp_object::json;
-use fp_object::status::Status;
-use fp_schema::openapi::Source;
 use fp_schema::openapi::v2::{self as openapi, gnostic};
+use fp_schema::openapi::{Listing, Source};
 use fp_schema::{ResourceInfo, VersionInfo};
-use http::header::{ACCEPT, VARY};
-use http::{HeaderValue, Response};
+use http::HeaderMap;
+use http::header::ACCEPT;
 
-use super::{Key, component, listings, not_acceptable, tagged};
-use crate::body::Body;
 use crate::negotiate;
-use crate::paths::PathRequest;
 
 /// How the document is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -32,8 +29,8 @@ const PROTOBUF_BEFORE: &str = "application/com.github.proto-openapi.spec.v2@v1.0
 
 impl Form {
     /// The first form that the client takes.
-    fn accepted(request: &PathRequest<'_>) -> Option<Self> {
-        let accept = request.headers.get(ACCEPT).map_or("", |v| v.to_str().unwrap_or(""));
+    pub(super) fn accepted(headers: &HeaderMap) -> Option<Self> {
+        let accept = headers.get(ACCEPT).map_or("", |v| v.to_str().unwrap_or(""));
         if accept.is_empty() {
             return Some(Self::Json);
         }
@@ -45,11 +42,11 @@ impl Form {
     }
 
     /// `None`: the document is too large.
-    pub(super) fn write(self, infos: &[&ResourceInfo]) -> Option<Vec<u8>> {
+    pub(super) fn write(self, infos: &[&ResourceInfo], listings: &[Listing]) -> Option<Vec<u8>> {
         if weight(infos) > WEIGHT_MAX {
             return None;
         }
-        let document = openapi::document(infos, &listings(infos.iter().copied()), &component);
+        let document = openapi::document(infos, listings, &described);
         Some(match self {
             Self::Json => json::to_vec(&document),
             Self::Protobuf => gnostic::encode(&document),
@@ -72,19 +69,4 @@ fn weight(infos: &[&ResourceInfo]) -> usize {
         Source::Builtin(_) | Source::None => 0,
     };
     versions.map(of_version).sum()
-}
-
-pub async fn answer(request: &PathRequest<'_>) -> Result<Response<Body>, Status> {
-    let mut response = match Form::accepted(request) {
-        None => not_acceptable(),
-        Some(form) => {
-            let scope = request.place.scope.as_ref().ok_or_else(Status::no_such_resource)?;
-            let infos = request.server.surface.resolver.list(scope);
-            let content = infos.iter().map(|info| info.content_hash).collect();
-            let document = super::document(request, scope, Key::V2(form, content), infos).await?;
-            tagged(request, form.media(), &document)
-        }
-    };
-    response.headers_mut().append(VARY, HeaderValue::from_static("Accept"));
-    Ok(response)
 }

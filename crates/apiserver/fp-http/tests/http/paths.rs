@@ -185,7 +185,7 @@ async fn other_paths() {
         expect!["501 [NotImplemented] shard-level endpoint not available at workspace scope"],
     )
     .await;
-    check("GET /services/apiexport/a/b/clusters/*/api\nas: alice", expect!["501 [NotImplemented] The virtual workspace API under /services/ is not served by this version of Ferroplane"]).await;
+    check("GET /services/apiexport/a/b/clusters/*/api\nas: alice", expect!["501 [NotImplemented] This virtual workspace is not served by this version of Ferroplane"]).await;
     check(
         "GET /nosuch\nas: admin",
         expect![[r#"
@@ -209,7 +209,7 @@ async fn other_paths() {
     )
     .await;
     let metrics = world.send("GET /metrics\nas: admin").await;
-    assert!(metrics.code == 200 && metrics.body.starts_with(b"# HELP apiserver_request_total"));
+    assert!(metrics.code == 200 && metrics.brief().contains("# HELP apiserver_request_total"));
     let index = world.send("GET /clusters/root:acme/\nas: alice").await.json();
     let paths: Vec<&str> =
         index["paths"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
@@ -246,16 +246,17 @@ async fn documents_and_status_pages() {
     );
 }
 
-/// Panics at the first question.
+/// Panics if there is no token.
 struct Broken;
 
 #[async_trait]
 impl Authenticator for Broken {
     async fn authenticate(
         &self,
-        _credentials: &fp_auth::Credentials<'_>,
+        credentials: &fp_auth::Credentials<'_>,
     ) -> Result<Option<User>, fp_auth::Invalid> {
-        panic!("on purpose")
+        assert!(credentials.token.is_some(), "on purpose");
+        Ok(Some(User::new("admin", &["system:masters"])))
     }
 }
 
@@ -265,5 +266,6 @@ async fn a_panic_costs_one_request() {
     let server = serve(&world.surface, Arc::new(Broken), 0.0);
     let response = server.clone().handle(parse("GET /healthz"), peer(ClientCert::None)).await;
     assert_eq!(response.status().as_u16(), 500);
-    assert!(server.metrics().render().contains("apiserver_panics_total 1\n"));
+    let metrics = World { server, ..world }.send("GET /metrics\nas: admin").await;
+    assert!(metrics.brief().contains("apiserver_panics_total 1\n"));
 }

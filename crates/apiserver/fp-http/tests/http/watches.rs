@@ -39,7 +39,7 @@ async fn a_watch_streams_until_the_server_leaves() {
     let mut got = events(&mut body, 2).await;
     world.create("wall", 60).await;
     got.extend(events(&mut body, 1).await);
-    let before = world.server.metrics().render();
+    let before = world.send("GET /metrics\nas: admin").await.brief();
     assert!(before.contains("apiserver_longrunning_requests 1\n"));
     world.server.end_watches(Duration::ZERO);
     got.extend(events(&mut body, usize::MAX).await);
@@ -49,7 +49,13 @@ async fn a_watch_streams_until_the_server_leaves() {
     assert_eq!(metadata(1)["annotations"]["k8s.io/initial-events-end"], "true");
     assert_eq!(metadata(3)["resourceVersion"], metadata(2)["resourceVersion"]);
     drop(body);
-    assert!(world.server.metrics().render().contains("apiserver_longrunning_requests 0\n"));
+    assert!(
+        world
+            .send("GET /metrics\nas: admin")
+            .await
+            .brief()
+            .contains("apiserver_longrunning_requests 0\n")
+    );
     let ready = world.send("GET /readyz").await;
     assert!(ready.code == 500 && ready.body.starts_with(b"[+]ping ok\n[-]shutdown failed"));
     assert_eq!(world.send("GET /livez").await.code, 200);

@@ -10,7 +10,7 @@ use fp_auth::authenticate::{Chain, HashedTokens, hash_token};
 use fp_auth::union::{AllowGroups, AllowPaths, Union};
 use fp_auth::{Attributes, Authenticator, Authorizer, Rules, User, Verdict};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
-use fp_http::{Config, Health, OpenId, Server};
+use fp_http::{Config, Health, Mounts, OpenId, Server};
 use fp_informer::Informer;
 use fp_keyspace::Layout;
 use fp_net::{ClientCert, Peer};
@@ -46,6 +46,10 @@ impl Directory for Paths {
 
     fn ends(&self, _: &ClusterScope, _: &Gr) -> Option<watch::Receiver<bool>> {
         Some(self.gone.clone())
+    }
+
+    fn workspace_path(&self, _: &ClusterName) -> Option<String> {
+        None
     }
 
     fn accepts(&self, _: &ClusterName, _: &Gr) -> bool {
@@ -178,6 +182,9 @@ pub async fn world_of(infos: Vec<Arc<ResourceInfo>>) -> World {
         outbound: Arc::new(|_, _| Box::pin(async { Err("nobody is called".to_owned()) })),
         converted: Arc::default(),
         writers: Arc::default(),
+        gate: None,
+        auditor: None,
+        usage: Arc::default(),
         pool: Arc::default(),
     };
     let authenticator = Arc::new(Chain { authenticators: vec![Arc::new(tokens)], anonymous: true });
@@ -191,7 +198,10 @@ pub fn serve(
     goaway_chance: f64,
 ) -> Arc<Server> {
     Server::new(Config {
-        surface: surface.clone(),
+        mounts: Mounts::new(Arc::new(surface.clone())),
+        fairness: Some(Default::default()),
+        join_trace: None,
+        profiling: false,
         authenticator,
         health: Health::new(),
         version: json!({"major": "1", "minor": "36"}),

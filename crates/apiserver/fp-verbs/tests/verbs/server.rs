@@ -15,12 +15,12 @@ use fp_object::status::{About, Status};
 use fp_object::{Object, Value};
 use fp_registry::store::StoreBackend;
 use fp_schema::{Origin, ResourceInfo, Segment, crd};
-use fp_verbs::authorize;
+use fp_verbs::RequestContext;
 use fp_verbs::list::List;
 use fp_verbs::memory::Memory;
 use fp_verbs::outbound::Outbound;
-use fp_verbs::request::{Media, Method, Request, Verb};
-use fp_verbs::response::{Answer, Response, WatchAnswer};
+use fp_verbs::request::{Action, Media, Method, Request};
+use fp_verbs::response::{Response, WatchAnswer};
 use fp_verbs::view::{Content, View, WatchEvent};
 use fp_verbs::{Directory, LocalClient, Located, Resolved, Resolver, Surface, serve};
 use futures_util::FutureExt;
@@ -47,6 +47,11 @@ struct Here {
     lamps: Arc<ResourceInfo>,
 }
 
+pub struct Answer {
+    pub result: Result<Response, Status>,
+    pub warnings: Vec<String>,
+}
+
 impl Directory for Here {
     fn locate(&self, path: &ClusterPath) -> Located {
         match path.as_name() {
@@ -57,6 +62,10 @@ impl Directory for Here {
 
     fn ends(&self, _: &ClusterScope, _: &Gr) -> Option<tokio::sync::watch::Receiver<bool>> {
         Some(self.gone.clone())
+    }
+
+    fn workspace_path(&self, _: &ClusterName) -> Option<String> {
+        None
     }
 
     fn accepts(&self, cluster: &ClusterName, _: &Gr) -> bool {
@@ -201,6 +210,9 @@ impl Server {
             outbound,
             converted: Arc::default(),
             writers: Arc::default(),
+            gate: None,
+            auditor: None,
+            usage: Arc::default(),
             pool: Arc::default(),
         };
         Self { surface, gone, store, pump: tokio::spawn(pump.run()) }
@@ -208,7 +220,7 @@ impl Server {
 
     pub fn client(&self) -> LocalClient {
         LocalClient::new(
-            self.surface.clone(),
+            Arc::new(self.surface.clone()),
             Arc::new(User::new("system:test", &["system:masters"])),
         )
     }
@@ -248,26 +260,24 @@ impl Server {
         };
         let user = Arc::new(User::new("alice", &[group]));
         let query = url::query_pairs(target.query.as_deref().unwrap_or(""));
-        let (authorizer, verb) = (&*self.surface.authorizer, Verb::of(method, &path, &query));
-        let authorized =
-            match authorize::check(authorizer, &user, Some(&scope), verb, &path, &query).await {
-                Ok(authorized) => authorized,
-                Err(status) => return Answer { result: Err(status), warnings: Vec::new() },
-            };
-        let request = Request {
-            share: Arc::<Memory>::default().share(&user),
-            user,
-            scope,
-            method,
-            path,
+        let share = Arc::<Memory>::default().share(&user);
+        let action = Action::of_resource(method, path, &query);
+        let mut context =
+            RequestContext::new(String::new(), Arc::new(self.surface.clone()), action);
+        context.cluster = Some(scope);
+        context.request = Request {
             query,
             body: body.into(),
             media,
-            partial: false,
             user_agent: "test".into(),
-            deep_sar: false,
+            ..Request::default()
         };
-        serve(&self.surface, &request, authorized).await
+        context.set_caller(user);
+        let result = match context.authorize().await {
+            Ok(authorized) => serve(&mut context, &share, authorized).await,
+            Err(status) => Err(status),
+        };
+        Answer { result, warnings: context.warnings.clone() }
     }
 
     /// The answer as text: code, warnings, body without what is random.

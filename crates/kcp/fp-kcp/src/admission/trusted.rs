@@ -61,7 +61,7 @@ fn drop_key(object: &mut Object, key: Key) {
 #[async_trait]
 impl Plugin for Trusted {
     fn name(&self) -> &'static str {
-        "kcp.io/TrustedMetadata"
+        crate::trusted::PLUGIN
     }
 
     /// Metadata of the server is dropped from new objects, like `uid`: manifests are often exported

@@ -1,0 +1,247 @@
+//! The audit policy: which requests are recorded, and in how much detail.
+//!
+//! Sources: apiserver's `audit/policy/checker.go` and `apis/audit/validation`.
+
+use fp_auth::Attributes;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+pub const API_VERSION: &str = "audit.k8s.io/v1";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub enum Level {
+    None,
+    Metadata,
+    Request,
+    RequestResponse,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+pub enum Stage {
+    RequestReceived,
+    ResponseStarted,
+    ResponseComplete,
+    Panic,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidPolicy(String);
+
+/// Unknown fields are errors: a misspelled condition would make its rule match every request.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Policy {
+    api_version: String,
+    kind: String,
+    #[serde(rename = "metadata")]
+    _metadata: IgnoredAny,
+    rules: Vec<Rule>,
+    omit_stages: Vec<Stage>,
+    omit_managed_fields: bool,
+}
+
+/// What the policy asks for one request.
+#[derive(Clone, Copy, Debug)]
+pub struct Detail {
+    pub level: Level,
+    pub omit_managed_fields: bool,
+    /// One bit for each stage.
+    omitted_stages: u8,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+struct Rule {
+    level: Option<Level>,
+    users: Vec<String>,
+    user_groups: Vec<String>,
+    verbs: Vec<String>,
+    resources: Vec<GroupResources>,
+    namespaces: Vec<String>,
+    #[serde(rename = "nonResourceURLs")]
+    non_resource_urls: Vec<String>,
+    omit_stages: Vec<Stage>,
+    omit_managed_fields: Option<bool>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+struct GroupResources {
+    group: String,
+    resources: Vec<String>,
+    resource_names: Vec<String>,
+}
+
+impl Level {
+    pub fn as_str(self) -> &'static str {
+        ["None", "Metadata", "Request", "RequestResponse"][self as usize]
+    }
+}
+
+impl Stage {
+    pub fn as_str(self) -> &'static str {
+        ["RequestReceived", "ResponseStarted", "ResponseComplete", "Panic"][self as usize]
+    }
+}
+
+impl Detail {
+    pub fn omits(self, stage: Stage) -> bool {
+        self.omitted_stages & (1 << stage as u8) != 0
+    }
+}
+
+impl Policy {
+    /// Parses and validates a policy in YAML or JSON.
+    pub fn parse(text: &[u8]) -> Result<Self, InvalidPolicy> {
+        let policy: Self = fp_object::yaml::decode_config(text).map_err(InvalidPolicy)?;
+        if policy.api_version != API_VERSION || policy.kind != "Policy" {
+            return Err(InvalidPolicy(format!("expected kind Policy of {API_VERSION}")));
+        }
+        if policy.rules.is_empty() {
+            return Err(InvalidPolicy("the policy has no rules".into()));
+        }
+        for (n, rule) in policy.rules.iter().enumerate() {
+            rule.validate().map_err(|why| InvalidPolicy(format!("rules[{n}]: {why}")))?;
+        }
+        Ok(policy)
+    }
+
+    /// Applies the first rule that matches. Returns `None` if the request is not recorded.
+    pub fn evaluate(&self, request: &Attributes<'_>) -> Option<Detail> {
+        let rule = self.rules.iter().find(|rule| rule.matches(request))?;
+        let omitted = self.omit_stages.iter().chain(&rule.omit_stages);
+        Some(Detail {
+            level: rule.level.filter(|level| *level != Level::None)?,
+            omit_managed_fields: rule.omit_managed_fields.unwrap_or(self.omit_managed_fields),
+            omitted_stages: omitted.fold(0, |bits, stage| bits | (1 << *stage as u8)),
+        })
+    }
+}
+
+impl Rule {
+    fn is_for_resources(&self) -> bool {
+        !self.resources.is_empty() || !self.namespaces.is_empty()
+    }
+
+    fn validate(&self) -> Result<(), &'static str> {
+        let is_url = |url: &String| {
+            url == "*" || (url.starts_with('/') && !url.trim_end_matches('*').contains('*'))
+        };
+        if self.level.is_none() {
+            Err("level is required")
+        } else if self.is_for_resources() && !self.non_resource_urls.is_empty() {
+            Err("a rule cannot apply to both resources and non-resource URLs")
+        } else if !self.non_resource_urls.iter().all(is_url) {
+            Err("a non-resource URL must begin with '/' and may only have a '*' at its end")
+        } else if self.resources.iter().any(|r| r.group.contains('/')) {
+            Err("a group must not include a version")
+        } else if self
+            .resources
+            .iter()
+            .any(|r| r.resources.is_empty() && !r.resource_names.is_empty())
+        {
+            Err("resourceNames requires at least one resource")
+        } else {
+            Ok(())
+        }
+    }
+
+    fn matches(&self, request: &Attributes<'_>) -> bool {
+        let matches_target = || match request.path {
+            Some(path) => {
+                let covers = |url: &String| {
+                    url.strip_suffix('*').map_or(url == path, |start| path.starts_with(start))
+                };
+                !self.is_for_resources() && empty_or_any(&self.non_resource_urls, covers)
+            }
+            None => {
+                self.non_resource_urls.is_empty()
+                    && empty_or_any(&self.namespaces, |namespace| namespace == request.namespace)
+                    && empty_or_any(&self.resources, |resources| resources.matches(request))
+            }
+        };
+        empty_or_any(&self.users, |user| *user == request.user.name)
+            && empty_or_any(&self.user_groups, |group| request.user.in_group(group))
+            && empty_or_any(&self.verbs, |verb| verb == request.verb)
+            && matches_target()
+    }
+}
+
+impl GroupResources {
+    fn matches(&self, request: &Attributes<'_>) -> bool {
+        let (resource, subresource) = (request.resource, request.subresource);
+        let covers = |pattern: &String| match pattern.split_once('/') {
+            None => pattern == "*" || (pattern == resource && subresource.is_empty()),
+            Some(("*", wanted)) => wanted == subresource,
+            Some((wanted, "*")) => wanted == resource,
+            Some(wanted) => wanted == (resource, subresource),
+        };
+        (self.group == request.group || self.group == "*")
+            && empty_or_any(&self.resource_names, |name| name == request.name)
+            && empty_or_any(&self.resources, covers)
+    }
+}
+
+fn empty_or_any<T>(conditions: &[T], holds: impl FnMut(&T) -> bool) -> bool {
+    conditions.is_empty() || conditions.iter().any(holds)
+}
+
+#[cfg(test)]
+mod tests {
+    use fp_auth::User;
+
+    use super::*;
+
+    fn parse(rule: &str) -> Result<Policy, InvalidPolicy> {
+        let text =
+            format!("apiVersion: {API_VERSION}\nkind: Policy\nomitStages:\nrules: [{{{rule}}}]");
+        Policy::parse(text.as_bytes())
+    }
+
+    /// Checks which of three requests by alice a rule selects.
+    fn check(conditions: &str, want: &str) {
+        let policy = parse(&format!("level: Metadata, {conditions}")).unwrap();
+        let alice = User::new("alice", &["devs"]);
+        let path = Attributes::of_path(&alice, None, "get", "/readyz/ping");
+        let object =
+            Attributes { path: None, resource: "secrets", namespace: "n", name: "a", ..path };
+        let status = Attributes { verb: "patch", subresource: "status", ..object };
+        let all = [("path", path), ("object", object), ("status", status)];
+        let selected = all.iter().filter(|(_, request)| policy.evaluate(request).is_some());
+        assert_eq!(
+            selected.map(|(name, _)| *name).collect::<Vec<_>>().join(" "),
+            want,
+            "{conditions}"
+        );
+    }
+
+    #[test]
+    fn rules_select_requests() {
+        check("userGroups: [devs]", "path object status");
+        check("users: [bob]", "");
+        check("verbs: [get]", "path object");
+        check("nonResourceURLs: ['/readyz*']", "path");
+        check("nonResourceURLs: [/readyz]", "");
+        check("namespaces: ['n']", "object status");
+        check("namespaces: ['']", "");
+        check("resources: [{group: apps}]", "");
+        check("resources: [{resources: [secrets]}]", "object");
+        check("resources: [{resources: ['*/status']}]", "status");
+        check("resources: [{resources: ['secrets/*']}]", "object status");
+        check("resources: [{resources: ['*'], resourceNames: [b]}]", "");
+    }
+
+    #[test]
+    fn mistakes_are_rejected() {
+        for (rule, want) in [
+            ("verbs: [get]", "rules[0]: level is required"),
+            ("level: All", "unknown variant `All`"),
+            ("level: None, user: [bob]", "unknown field `user`"),
+            ("level: None, namespaces: [a], nonResourceURLs: [/a]", "cannot apply to both"),
+        ] {
+            let error = parse(rule).unwrap_err().to_string();
+            assert!(error.contains(want), "{error}");
+        }
+    }
+}

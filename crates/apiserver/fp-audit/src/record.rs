@@ -1,0 +1,205 @@
+//! The audit record of one request, from which the event of each stage is written.
+
+use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
+
+use fp_auth::{Attributes, Decision, User, Verdict};
+use fp_object::Value;
+use fp_object::status::Status;
+use prometheus::{IntCounter, register_int_counter};
+use time::OffsetDateTime;
+
+use crate::encode::Json;
+use crate::policy::{Detail, Level, Policy, Stage};
+use crate::sink::{Sink, Ticket};
+
+const TRUNCATED: &str = r#","audit.k8s.io/truncated":"true""#;
+
+static EVENTS: LazyLock<IntCounter> = LazyLock::new(|| {
+    register_int_counter!("apiserver_audit_event_total", "Audit events that were generated.")
+        .expect("a valid metric")
+});
+
+/// A server's policy and sinks.
+pub struct Auditor {
+    pub policy: Policy,
+    pub sinks: Vec<Sink>,
+}
+
+/// Where a request came from, and when.
+pub struct Origin<'a> {
+    pub id: &'a str,
+    pub received: OffsetDateTime,
+    pub uri: &'a str,
+    pub source_ips: &'a [IpAddr],
+    pub user_agent: &'a str,
+}
+
+/// Each of the buffers holds encoded members, with a comma before every one.
+pub struct Record {
+    auditor: Arc<Auditor>,
+    detail: Detail,
+    received: OffsetDateTime,
+    members: Vec<u8>,
+    /// `requestObject` and `responseObject`.
+    objects: Vec<u8>,
+    annotations: Vec<u8>,
+    is_truncated: bool,
+}
+
+/// Lets a request wait for the blocking backends. If it is dropped, they write the event shortly.
+#[derive(Default)]
+pub struct Receipt(Vec<Ticket>);
+
+impl Auditor {
+    /// Starts a record if the policy asks for one. The user of `request` is the caller, before
+    /// impersonation.
+    pub fn begin(
+        self: &Arc<Self>,
+        request: &Attributes<'_>,
+        origin: &Origin<'_>,
+    ) -> Option<Record> {
+        let detail = self.policy.evaluate(request)?;
+        let mut members = Vec::with_capacity(640);
+        let mut json = Json(&mut members);
+        json.member("level", detail.level.as_str()).member("auditID", origin.id);
+        json.member("requestURI", origin.uri).member("verb", request.verb);
+        json.key("user").user(request.user).member("userAgent", origin.user_agent);
+        if !origin.source_ips.is_empty() {
+            json.key("sourceIPs").value(&origin.source_ips);
+        }
+        json.key("requestReceivedTimestamp").time(origin.received);
+        Some(Record {
+            auditor: self.clone(),
+            detail,
+            received: origin.received,
+            members,
+            objects: Vec::new(),
+            annotations: Vec::with_capacity(1024),
+            is_truncated: false,
+        })
+    }
+
+    /// Whether a request fails if its first event cannot be written.
+    pub fn is_strict(&self) -> bool {
+        self.sinks.iter().any(Sink::is_strict)
+    }
+
+    /// Writes all buffered events. Called at shutdown.
+    pub async fn flush(&self) {
+        futures_util::future::join_all(self.sinks.iter().map(Sink::flush)).await;
+    }
+}
+
+impl Record {
+    pub fn level(&self) -> Level {
+        self.detail.level
+    }
+
+    pub fn annotate(&mut self, key: &'static str, value: &str) {
+        Json(&mut self.annotations).member(key, value);
+    }
+
+    pub fn set_impersonated(&mut self, user: &User) {
+        Json(&mut self.members).key("impersonatedUser").user(user);
+    }
+
+    /// Adds Kubernetes' annotations for the decision, and kcp's for each check. As in kcp, a check
+    /// that passes reports the decision of the ones after it.
+    pub fn set_verdict(&mut self, verdict: &Verdict) {
+        let (overall, of_check) = match verdict.decision {
+            Decision::Allow => ("allow", "-decision\":\"Allowed\""),
+            Decision::Deny => ("forbid", "-decision\":\"Denied\""),
+            Decision::NoOpinion => ("forbid", "-decision\":\"NoOpinion\""),
+        };
+        self.annotate("authorization.k8s.io/decision", overall);
+        self.annotate("authorization.k8s.io/reason", &verdict.reason);
+        let mut json = Json(&mut self.annotations);
+        for check in &verdict.checks {
+            const PREFIX: &str = ",\"request.auth.kcp.io/";
+            json.raw(PREFIX).raw(check.name).raw(of_check);
+            json.raw(PREFIX).raw(check.name).raw("-reason\":").string(&check.reason);
+        }
+    }
+
+    pub fn set_request_object(&mut self, object: Value) {
+        self.add_object("requestObject", object);
+    }
+
+    pub fn set_response_object(&mut self, object: Value) {
+        self.add_object("responseObject", object);
+    }
+
+    /// Notes that an object was too large to be recorded.
+    pub fn set_truncated(&mut self) {
+        self.is_truncated = true;
+    }
+
+    /// Records the response code, and the error if the request failed.
+    pub fn set_status(&mut self, code: u16, error: Option<&Status>) {
+        let mut json = Json(&mut self.members);
+        json.key("responseStatus").raw("{\"metadata\":{}");
+        if let Some(error) = error {
+            json.member("status", "Failure").member("message", &error.message);
+            json.member("reason", error.reason.as_str());
+        }
+        json.key("code").raw(itoa::Buffer::new().format(code)).raw("}");
+    }
+
+    /// Passes the event of a stage to all sinks, unless the policy omits the stage.
+    pub fn emit(&self, stage: Stage, request: &Attributes<'_>) -> Receipt {
+        if self.detail.omits(stage) {
+            return Receipt::default();
+        }
+        EVENTS.inc();
+        let at =
+            if stage == Stage::RequestReceived { self.received } else { OffsetDateTime::now_utc() };
+        let encode = |out: &mut Vec<u8>, with_objects: bool| {
+            let mut json = Json(out);
+            json.raw(r#"{"kind":"Event","apiVersion":"audit.k8s.io/v1""#);
+            json.member("stage", stage.as_str()).raw(&self.members).key("stageTimestamp").time(at);
+            if request.path.is_none() {
+                json.key("objectRef").object_ref(request);
+            }
+            if with_objects {
+                json.raw(&self.objects);
+            }
+            let mark = if self.is_truncated || !with_objects { TRUNCATED } else { "" };
+            match (self.annotations.get(1..), mark.get(1..)) {
+                (Some(members), _) => {
+                    json.key("annotations").raw("{").raw(members).raw(mark).raw("}")
+                }
+                (None, Some(mark)) => json.key("annotations").raw("{").raw(mark).raw("}"),
+                (None, None) => &mut json,
+            }
+            .raw("}\n");
+        };
+        Receipt(self.auditor.sinks.iter().filter_map(|sink| sink.submit(encode)).collect())
+    }
+
+    fn add_object(&mut self, key: &'static str, mut object: Value) {
+        if self.detail.omit_managed_fields {
+            let items = object.get_mut("items").and_then(Value::as_array_mut);
+            items.into_iter().flatten().for_each(drop_managed_fields);
+            drop_managed_fields(&mut object);
+        }
+        Json(&mut self.objects).key(key).raw(fp_object::json::to_vec(&object));
+    }
+}
+
+impl Receipt {
+    /// Waits for all blocking backends. Returns false if one in strict mode has failed.
+    pub async fn wait(self) -> bool {
+        let mut may_proceed = true;
+        for ticket in self.0 {
+            may_proceed &= ticket.wait().await;
+        }
+        may_proceed
+    }
+}
+
+fn drop_managed_fields(object: &mut Value) {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.remove("managedFields");
+    }
+}

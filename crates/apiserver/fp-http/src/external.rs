@@ -1,0 +1,170 @@
+//! Forwards requests to an external backend, as kcp-front-proxy does.
+//!
+//! The server authenticates the caller and names the user in headers. The backend authorizes.
+//! Invariant: the backend sees neither the client's credentials nor identity headers that the client
+//! has sent.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use fp_auth::{User, Verdict};
+use fp_net::Upstream;
+use fp_object::status::{Reason, Status};
+use fp_verbs::memory::Share;
+use fp_verbs::request::Verb;
+use fp_verbs::surface::Gate;
+use fp_verbs::{RequestContext, Surface};
+use futures_util::{StreamExt, TryStreamExt};
+use http::header::{CONNECTION, UPGRADE};
+use http::request::{Builder, Parts};
+use http::{HeaderMap, HeaderName, Request, Response};
+use http_body_util::BodyExt;
+
+use crate::answer::AUDIT_ID;
+use crate::body::{self, Body, RequestBody};
+use crate::drain::Drain;
+use crate::exchange;
+
+/// The memory of a connection to the backend. It also limits how many one user can open.
+const CONNECTION_BYTES: usize = 64 << 10;
+/// Headers that only apply to one connection (RFC 9110, section 7.6.1).
+const HOP_BY_HOP: [&str; 8] = [
+    "connection",
+    "keep-alive",
+    "proxy-connection",
+    "proxy-authorization",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+/// Prefixes of request headers that are dropped or set again.
+const REPLACED: [&str; 10] = [
+    "authorization",
+    "impersonate-",
+    "x-remote-",
+    "x-kcp-internal-",
+    "x-forwarded-for",
+    "x-real-ip",
+    "audit-id",
+    "host",
+    "expect",
+    "content-length",
+];
+
+pub struct External {
+    pub upstream: Upstream,
+    pub user_header: HeaderName,
+    pub group_header: HeaderName,
+    pub extra_header_prefix: HeaderName,
+}
+
+impl External {
+    /// A surface whose gate lets everyone through.
+    pub(crate) fn surface(&self, shard: &Surface) -> Arc<Surface> {
+        let gate: Gate =
+            Arc::new(|_| Box::pin(async { Verdict::allow("delegated to an external backend") }));
+        Arc::new(Surface { gate: Some(gate), ..shard.clone() })
+    }
+
+    pub(crate) async fn forward(
+        &self,
+        context: &RequestContext,
+        head: &Parts,
+        body: &mut impl RequestBody,
+        share: &Share,
+        drain: &Drain,
+    ) -> Result<Response<Body>, Status> {
+        if head.headers.contains_key(UPGRADE) {
+            return Err(Status::not_implemented("A protocol upgrade to an external backend"));
+        }
+        let body = body::read(body, share).await?;
+        let request = self.request(context, head, body).map_err(|error| {
+            Status::bad_request(format!("the request cannot be forwarded: {error}"))
+        })?;
+        let connection = share.of_watch(CONNECTION_BYTES).await?;
+        let (mut response, body) =
+            self.upstream.send(request).await.map_err(unreachable)?.into_parts();
+        remove_hop_by_hop(&mut response.headers);
+        response.version = head.version;
+        let frames = body.into_data_stream().map_err(move |error| {
+            let _until_the_end = &connection;
+            Status::internal(error)
+        });
+        let body = if context.action.verb() == Some(Verb::Watch) {
+            let mut leaving = drain.of_watch(head);
+            Body::stream(frames.take_until(async move { leaving.due().await }))
+        } else {
+            Body::stream(frames)
+        };
+        Ok(Response::from_parts(response, body))
+    }
+
+    fn request(
+        &self,
+        context: &RequestContext,
+        head: &Parts,
+        body: Bytes,
+    ) -> http::Result<Request<Bytes>> {
+        let base = self.upstream.url().path().trim_end_matches('/');
+        let source_ips: Vec<_> = context.source_ips.iter().map(ToString::to_string).collect();
+        let mut request = Request::builder()
+            .method(&head.method)
+            .uri(format!("{base}{}", exchange::target(head)))
+            .header(AUDIT_ID, &context.id)
+            .header("x-forwarded-for", source_ips.join(", "));
+        let mut headers = head.headers.clone();
+        remove_hop_by_hop(&mut headers);
+        let identity = [&self.user_header, &self.group_header, &self.extra_header_prefix];
+        let replaced = REPLACED.into_iter().chain(identity.map(HeaderName::as_str));
+        // Some servers treat an underscore in a header name as a dash.
+        let replaced: Vec<_> = replaced.map(|prefix| prefix.replace('_', "-")).collect();
+        for (name, value) in &headers {
+            let dashed = name.as_str().replace('_', "-");
+            if !replaced.iter().any(|prefix| dashed.starts_with(prefix)) {
+                request = request.header(name, value);
+            }
+        }
+        self.identify(request, &context.user).body(body)
+    }
+
+    /// An anonymous caller is named too: without a user header, a backend might take our client
+    /// certificate for the caller's.
+    fn identify(&self, mut request: Builder, user: &User) -> Builder {
+        request = request.header(&self.user_header, &user.name);
+        for group in &user.groups {
+            request = request.header(&self.group_header, group);
+        }
+        for (key, values) in &user.extra {
+            let escape = |b: u8| match b.is_ascii_alphanumeric() || b"-._".contains(&b) {
+                true => char::from(b).to_string(),
+                false => format!("%{b:02X}"),
+            };
+            let name = format!(
+                "{}{}",
+                self.extra_header_prefix,
+                key.bytes().map(escape).collect::<String>()
+            );
+            request = values.iter().fold(request, |request, value| request.header(&name, value));
+        }
+        request
+    }
+}
+
+fn remove_hop_by_hop(headers: &mut HeaderMap) {
+    let listed: Vec<_> = headers.get_all(CONNECTION).iter().cloned().collect();
+    let listed =
+        listed.iter().filter_map(|list| list.to_str().ok()).flat_map(|list| list.split(','));
+    for name in listed.chain(HOP_BY_HOP) {
+        headers.remove(name.trim());
+    }
+}
+
+fn unreachable(error: fp_net::Error) -> Status {
+    tracing::warn!(%error, "forward a request to an external backend");
+    Status::new(
+        502,
+        Reason::Unknown,
+        "the backend cannot be reached; the reason is in the server's log",
+    )
+}

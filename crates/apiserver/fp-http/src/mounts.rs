@@ -1,0 +1,127 @@
+//! The mount table: the path of a request selects the surface that serves it.
+//!
+//! ```text
+//! /clusters/root:acme/api/v1/...                           the shard
+//! /services/initializingworkspaces/root:team/clusters/*/apis/...
+//! \_____________ mount __________/\_ key __/               a virtual workspace
+//! /services/marketplace/...                                an external backend
+//! ```
+
+use std::sync::Arc;
+
+use fp_base::ClusterScope;
+use fp_base::url::{self, Route};
+use fp_object::status::Status;
+use fp_verbs::request::Action;
+use fp_verbs::surface::{DeriveSurface, VirtualRequest};
+use fp_verbs::{RequestContext, Surface};
+use http::request::Parts;
+
+use crate::external::External;
+use crate::health::Health;
+use crate::place::Place;
+use crate::{exchange, resource};
+
+pub struct Mounts {
+    shard: Arc<Surface>,
+    /// The longest path comes first.
+    table: Vec<(String, Mount)>,
+}
+
+pub enum Mount {
+    Virtual(DeriveSurface),
+    External(Box<External>),
+}
+
+/// The handler of a request.
+pub(crate) enum Destination<'a> {
+    Resource,
+    Path,
+    External(&'a External),
+}
+
+impl Mounts {
+    pub fn new(shard: Arc<Surface>) -> Self {
+        Self { shard, table: Vec::new() }
+    }
+
+    /// Mounts something at `path` and below. The longest path wins, and of equal ones the last.
+    pub fn with(mut self, path: &str, mount: Mount) -> Self {
+        self.table.insert(0, (path.trim_end_matches('/').to_owned(), mount));
+        self.table.sort_by_key(|(path, _)| std::cmp::Reverse(path.len()));
+        self
+    }
+
+    pub(crate) fn shard(&self) -> Arc<Surface> {
+        self.shard.clone()
+    }
+
+    /// Fills in the surface, the cluster and the action of a request.
+    ///
+    /// # Errors
+    /// 400 for a target that is not canonical. Other errors wait in the [`Place`].
+    pub(crate) fn locate(
+        &self,
+        context: &mut RequestContext,
+        head: &Parts,
+    ) -> Result<(Destination<'_>, Place), Status> {
+        let (path, query) =
+            url::decode(exchange::target(head)).map_err(|e| Status::bad_request(e.to_string()))?;
+        context.request.query = query.map(url::query_pairs).unwrap_or_default();
+        let (mount, key, below_mount) = self.find(&path);
+        let (cluster, below_cluster) = url::split_cluster(below_mount);
+        context.workspace = cluster.unwrap_or_default().to_owned();
+        context.action = match (url::route(below_cluster), resource::method(&head.method)) {
+            (Route::Resource(path), Some(method)) => {
+                Action::of_resource(method, path, &context.request.query)
+            }
+            _ => {
+                let is_served_here =
+                    matches!((mount, cluster), (None, _) | (Some(Mount::Virtual(_)), Some(_)));
+                let path = if is_served_here { below_cluster } else { &path };
+                Action::Path { verb: exchange::path_verb(&head.method), path: path.to_owned() }
+            }
+        };
+        let place = match mount {
+            None => {
+                context.is_health_check = Health::serves(below_cluster);
+                Place::on_shard(context, cluster, below_cluster)
+            }
+            Some(Mount::Virtual(derive)) => enter_virtual(context, derive, key),
+            Some(Mount::External(backend)) => {
+                context.surface = backend.surface(&self.shard);
+                return Ok((Destination::External(backend), Place::Open));
+            }
+        };
+        let is_resource = context.action.verb().is_some();
+        Ok((if is_resource { Destination::Resource } else { Destination::Path }, place))
+    }
+
+    /// Splits a path into its mount, the key, and the rest from `/clusters/` on.
+    fn find<'p>(&self, path: &'p str) -> (Option<&Mount>, &'p str, &'p str) {
+        let found = self.table.iter().find_map(|(prefix, mount)| {
+            let rest = path.strip_prefix(prefix.as_str())?;
+            (rest.is_empty() || rest.starts_with('/')).then_some((mount, rest))
+        });
+        let Some((mount, rest)) = found else { return (None, "", path) };
+        let (key, rest) = rest.split_at(rest.find("/clusters/").unwrap_or(0));
+        (Some(mount), key.trim_start_matches('/'), rest)
+    }
+}
+
+/// As in kcp, a virtual workspace takes a cluster name, not a path. Resolving paths there would
+/// show its users which workspaces exist.
+fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str) -> Place {
+    let cluster = match (&*context.workspace, fp_base::ClusterName::parse(&context.workspace)) {
+        ("*", _) => ClusterScope::All,
+        (_, Ok(name)) => ClusterScope::One(name),
+        (_, Err(_)) => {
+            let why = "the URL of a virtual workspace must continue with /clusters/* or /clusters/<name of a logical cluster>; a workspace path does not work there";
+            return Place::Invalid(Status::bad_request(why));
+        }
+    };
+    context.surface =
+        Arc::new(derive(&VirtualRequest { key, cluster: &cluster, action: &context.action }));
+    context.cluster = Some(cluster);
+    Place::Open
+}

@@ -1,0 +1,338 @@
+//! The request context: everything that is known about a request so far.
+//!
+//! `fp_http`'s pipeline fills it in step by step, and [`crate::LocalClient`] does so for the
+//! server's own writes.
+//!
+//! Invariant: dropping the context logs, counts and audits the request, so a request that is
+//! cancelled or panics is reported too.
+
+use std::net::IpAddr;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
+
+pub use fp_audit::Stage;
+use fp_audit::{Level, Origin, Receipt, Record};
+use fp_auth::{Attributes, User, Verdict};
+use fp_base::ClusterScope;
+use fp_object::status::Status;
+use fp_schema::ResourceInfo;
+use time::OffsetDateTime;
+use tracing::Span;
+
+use crate::authorize;
+use crate::report::{self, Report};
+use crate::request::{Action, Request};
+use crate::surface::{Gate, Resolved, Surface};
+use crate::usage::Meter;
+
+/// nginx's code for a request that the client has cancelled.
+const CANCELLED: u16 = 499;
+
+/// The user of a request that has not been authenticated.
+static NOBODY: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
+
+pub struct RequestContext {
+    /// The audit ID.
+    pub id: String,
+    pub received: Instant,
+    /// The addresses that proxies have reported, then the peer's. Empty for the server's own writes.
+    pub source_ips: Vec<IpAddr>,
+    /// The request target as it was sent.
+    pub uri: String,
+    pub span: Span,
+
+    pub surface: Arc<Surface>,
+    /// The workspace as the URL names it: a path, a cluster name or `*`.
+    pub workspace: String,
+    pub cluster: Option<ClusterScope>,
+    pub action: Action,
+    pub request: Request,
+    /// Health checks never wait for the queue or for audit, and their failures are not logged.
+    pub is_health_check: bool,
+
+    /// The authenticated user, before impersonation.
+    pub caller: Arc<User>,
+    /// The user after impersonation.
+    pub user: Arc<User>,
+    /// How long the request has waited in the queue.
+    pub queued: Duration,
+    pub meter: Meter,
+    pub warnings: Vec<String>,
+    /// The name of the object in a create, which the URL does not have.
+    pub(crate) created_name: Option<String>,
+    verdict: Option<Verdict>,
+    resource: Option<Arc<ResourceInfo>>,
+    audit: Audit,
+    code: u16,
+    error: Option<Status>,
+    /// When the response of a long-running request began.
+    streaming_since: Option<Instant>,
+}
+
+/// Proof that a request is authorized. Only then is its body read.
+pub struct Authorized(());
+
+/// See [`RequestContext::recheck`].
+pub struct Recheck {
+    gate: Gate,
+    action: Action,
+    user: Arc<User>,
+    cluster: Option<ClusterScope>,
+}
+
+enum Audit {
+    NotBegun,
+    Open(Record),
+    /// The last event has been emitted, or the request is not audited.
+    Done,
+}
+
+/// Generates an audit ID.
+pub fn new_id() -> String {
+    let uuid = uuid::Builder::from_random_bytes(fastrand::u128(..).to_le_bytes()).into_uuid();
+    uuid.hyphenated().encode_lower(&mut uuid::Uuid::encode_buffer()).to_owned()
+}
+
+impl Recheck {
+    pub async fn is_allowed(&self) -> bool {
+        (self.gate)(&self.action.attributes(&self.user, self.cluster.as_ref())).await.allowed()
+    }
+}
+
+impl RequestContext {
+    pub fn new(id: String, surface: Arc<Surface>, action: Action) -> Self {
+        Self {
+            id,
+            received: Instant::now(),
+            source_ips: Vec::new(),
+            uri: String::new(),
+            span: report::span(),
+            surface,
+            workspace: String::new(),
+            cluster: None,
+            action,
+            request: Request::default(),
+            is_health_check: false,
+            caller: NOBODY.clone(),
+            user: NOBODY.clone(),
+            queued: Duration::ZERO,
+            meter: Meter::default(),
+            warnings: Vec::new(),
+            created_name: None,
+            verdict: None,
+            resource: None,
+            audit: Audit::NotBegun,
+            code: CANCELLED,
+            error: None,
+            streaming_since: None,
+        }
+    }
+
+    pub fn set_caller(&mut self, caller: Arc<User>) {
+        self.user = caller.clone();
+        self.caller = caller;
+    }
+
+    /// The user whose limits apply. A caller may impersonate any number of users, so the caller
+    /// pays. A member of `system:masters` can be a proxy, whose users pay for themselves.
+    pub fn payer(&self) -> &User {
+        if self.caller.is_master() { &self.user } else { &self.caller }
+    }
+
+    /// The user that admission and the verbs see. A virtual workspace can choose another one.
+    pub fn acting_user(&self) -> &Arc<User> {
+        self.verdict.as_ref().and_then(|verdict| verdict.acts_as.as_ref()).unwrap_or(&self.user)
+    }
+
+    pub fn attributes(&self) -> Attributes<'_> {
+        let attributes = self.action.attributes(&self.user, self.cluster.as_ref());
+        Attributes { name: self.created_name.as_deref().unwrap_or(attributes.name), ..attributes }
+    }
+
+    /// Emits the `RequestReceived` event. A write waits for it, so that a crash cannot leave a
+    /// change without a trace.
+    pub async fn begin_audit(&mut self) -> Result<(), Status> {
+        self.open_record();
+        let Audit::Open(record) = &self.audit else { return Ok(()) };
+        let receipt = record.emit(Stage::RequestReceived, &self.attributes());
+        let must_wait = self.action.verb().is_some_and(|verb| !verb.is_read())
+            || self.surface.auditor.as_ref().is_some_and(|auditor| auditor.is_strict());
+        if must_wait && self.waits_for_audit() && !receipt.wait().await {
+            return Err(Status::internal("failed to store audit event"));
+        }
+        Ok(())
+    }
+
+    /// Asks the surface whether the user may make the request.
+    ///
+    /// # Errors
+    /// Kubernetes' 403, or 400 for a name that no object can have.
+    pub async fn authorize(&mut self) -> Result<Authorized, Status> {
+        if let Action::Resource { path, .. } = &self.action {
+            authorize::check_names(path)?;
+        }
+        let attributes = self.action.attributes(&self.user, self.cluster.as_ref());
+        let verdict = self.verdict.insert(match &self.surface.gate {
+            Some(gate) => gate(&attributes).await,
+            None => self.surface.authorizer.authorize(&attributes).await,
+        });
+        if verdict.allowed() {
+            Ok(Authorized(()))
+        } else {
+            Err(authorize::forbidden(&attributes, verdict))
+        }
+    }
+
+    /// Access through a gate is temporary, so a watch asks again before it sends anything.
+    pub fn recheck(&self) -> Option<Box<Recheck>> {
+        let gate = self.surface.gate.clone()?;
+        let (user, cluster) = (self.user.clone(), self.cluster.clone());
+        Some(Box::new(Recheck { gate, action: self.action.clone(), user, cluster }))
+    }
+
+    /// The definition of the requested resource. It is resolved once, so all steps see the same one.
+    pub fn resource(&mut self) -> Result<Arc<ResourceInfo>, Status> {
+        if let Some(info) = &self.resource {
+            return Ok(info.clone());
+        }
+        let (Action::Resource { path, .. }, Some(scope)) = (&self.action, &self.cluster) else {
+            return Err(Status::no_such_resource());
+        };
+        let (identity, partial) = (path.identity.as_deref(), self.request.partial);
+        match self.surface.resolver.resolve(scope, &path.group, &path.resource, identity, partial) {
+            Resolved::Found(info) => Ok(self.resource.insert(info).clone()),
+            Resolved::Unknown => Err(Status::no_such_resource()),
+            Resolved::Unavailable(why) => Err(Status::unavailable(why)),
+        }
+    }
+
+    /// Records the outcome, and waits until blocking audit backends have its event. The stage is
+    /// `ResponseStarted` for a long-running request, which completes when the context is dropped.
+    pub async fn finish(&mut self, stage: Stage, code: u16, error: Option<Status>) {
+        (self.code, self.error) = (code, error);
+        // The body's memory is no longer covered, and a watch keeps its context for a long time.
+        self.request.body = Default::default();
+        let receipt = self.emit_outcome(stage);
+        if stage == Stage::ResponseStarted {
+            self.streaming_since = Some(Instant::now());
+            self.request.query = Vec::new();
+        }
+        if self.waits_for_audit() {
+            receipt.wait().await;
+        }
+    }
+
+    /// Charges the time measured so far to the workspace. Only authorized requests count, so that
+    /// outsiders cannot make a workspace look expensive.
+    pub fn charge(&self, n_requests: u64) {
+        if let Some(cluster) = &self.cluster
+            && !self.is_health_check
+            && self.verdict.as_ref().map_or(self.is_internal(), Verdict::allowed)
+        {
+            self.surface.usage.add(cluster, self.meter.take(), n_requests);
+        }
+    }
+
+    /// The audit record, if the policy asks for at least this level.
+    pub(crate) fn audit_at(&mut self, level: Level) -> Option<&mut Record> {
+        match &mut self.audit {
+            Audit::Open(record) if record.level() >= level => Some(record),
+            _ => None,
+        }
+    }
+
+    fn is_internal(&self) -> bool {
+        self.source_ips.is_empty()
+    }
+
+    /// A stalled audit backend must not cost the server its leader lease or its liveness.
+    fn waits_for_audit(&self) -> bool {
+        !self.is_internal() && !self.is_health_check
+    }
+
+    fn open_record(&mut self) {
+        if matches!(self.audit, Audit::NotBegun) {
+            self.audit = self.new_record().map_or(Audit::Done, Audit::Open);
+        }
+    }
+
+    fn new_record(&self) -> Option<Record> {
+        let auditor = self.surface.auditor.as_ref()?;
+        let origin = Origin {
+            id: &self.id,
+            received: OffsetDateTime::now_utc() - self.received.elapsed(),
+            uri: &self.uri,
+            source_ips: &self.source_ips,
+            user_agent: &self.request.user_agent,
+        };
+        let mut record =
+            auditor.begin(&Attributes { user: &self.caller, ..self.attributes() }, &origin)?;
+        if let Some(ClusterScope::One(cluster)) = &self.cluster {
+            record.annotate("tenancy.kcp.io/workspace", cluster.as_str());
+            record.annotate("kcp.io/cluster", cluster.as_str());
+            let needs_lookup = !self.workspace.starts_with("root:");
+            let path =
+                needs_lookup.then(|| self.surface.directory.workspace_path(cluster)).flatten();
+            record.annotate("kcp.io/path", path.as_deref().unwrap_or(&self.workspace));
+        }
+        Some(record)
+    }
+
+    fn emit_outcome(&mut self, stage: Stage) -> Receipt {
+        self.open_record();
+        let Audit::Open(mut record) = std::mem::replace(&mut self.audit, Audit::Done) else {
+            return Receipt::default();
+        };
+        if self.streaming_since.is_none() {
+            if !Arc::ptr_eq(self.acting_user(), &self.caller) {
+                record.set_impersonated(self.acting_user());
+            }
+            self.verdict.iter().for_each(|verdict| record.set_verdict(verdict));
+            record.set_status(self.code, self.error.as_ref());
+            if let Some(error) = &self.error
+                && record.level() == Level::RequestResponse
+                && self.verdict.as_ref().is_none_or(Verdict::allowed)
+            {
+                record.set_response_object(error.to_json());
+            }
+        }
+        // Kubernetes records a failed authentication as a single `ResponseStarted` event.
+        let named =
+            if self.code == 401 && self.error.is_some() { Stage::ResponseStarted } else { stage };
+        let receipt = record.emit(named, &self.attributes());
+        if stage == Stage::ResponseStarted {
+            self.audit = Audit::Open(record);
+        }
+        receipt
+    }
+}
+
+impl Drop for RequestContext {
+    fn drop(&mut self) {
+        self.emit_outcome(Stage::ResponseComplete);
+        self.charge(1);
+        let duration = self.received.elapsed();
+        let report = Report {
+            id: &self.id,
+            uri: &self.uri,
+            peer: self.source_ips.last(),
+            workspace: &self.workspace,
+            caller: &self.caller,
+            attributes: self.attributes(),
+            request: &self.request,
+            resource: self.resource.as_deref(),
+            verdict: self.verdict.as_ref(),
+            code: self.code,
+            error: self.error.as_ref(),
+            queued: self.queued,
+            latency: self.streaming_since.map_or(duration, |since| since - self.received),
+            duration,
+        };
+        report.trace(&self.span);
+        // Controllers log their own failures, and have their own metrics.
+        if !self.is_internal() {
+            report.log(self.is_health_check);
+            report.count();
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! From the `--audit-*` flags to an auditor and its backends.
+
+mod kubeconfig;
+
+use std::num::{NonZeroU32, NonZeroUsize};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use fp_audit::file::{self, Log, Retention};
+use fp_audit::policy::API_VERSION;
+use fp_audit::sink::{self, Batching, Mode};
+use fp_audit::webhook::Webhook;
+use fp_audit::{Auditor, Policy, Sink};
+
+use crate::flags::{Error, Given};
+
+#[derive(Clone, Debug)]
+pub struct AuditOptions {
+    policy_file: PathBuf,
+    log: Option<(sink::Config, file::Config)>,
+    webhook: Option<(sink::Config, PathBuf)>,
+    webhook_backoff: Duration,
+}
+
+impl AuditOptions {
+    /// As in Kubernetes, nothing is audited without both a policy and a backend.
+    pub fn from_flags(
+        given: &Given<'_>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Self>, Error> {
+        let (of_log, of_webhook) = (sink_config(given, "log")?, sink_config(given, "webhook")?);
+        let log = log_config(given)?.map(|config| (of_log, config));
+        let webhook = given.set("audit-webhook-config-file").map(|file| (of_webhook, file.into()));
+        let old_name =
+            given.duration("audit-webhook-batch-initial-backoff", Duration::from_secs(10))?;
+        let webhook_backoff = given.duration("audit-webhook-initial-backoff", old_name)?;
+        let missing = match (given.set("audit-policy-file"), log.is_some() || webhook.is_some()) {
+            (Some(file), true) => {
+                return Ok(Some(Self { policy_file: file.into(), log, webhook, webhook_backoff }));
+            }
+            (None, false) => return Ok(None),
+            (None, true) => "--audit-policy-file",
+            (Some(_), false) => "--audit-log-path or --audit-webhook-config-file",
+        };
+        warnings.push(format!("no audit events are recorded without {missing}"));
+        Ok(None)
+    }
+
+    pub fn start(&self) -> Result<Arc<Auditor>> {
+        let context = || format!("--audit-policy-file={}", self.policy_file.display());
+        let policy = std::fs::read(&self.policy_file).with_context(context)?;
+        let policy = Policy::parse(&policy).with_context(context)?;
+        let sinks = [self.log()?, self.webhook()?];
+        Ok(Arc::new(Auditor { policy, sinks: sinks.into_iter().flatten().collect() }))
+    }
+
+    fn log(&self) -> Result<Option<Sink>> {
+        let Some((sink, config)) = &self.log else { return Ok(None) };
+        let log = Log::open(config.clone())
+            .with_context(|| format!("--audit-log-path={}", config.path.display()))?;
+        Ok(Some(Sink::start("log", *sink, Box::new(log))))
+    }
+
+    fn webhook(&self) -> Result<Option<Sink>> {
+        let Some((sink, file)) = &self.webhook else { return Ok(None) };
+        let post = kubeconfig::client(file)
+            .with_context(|| format!("--audit-webhook-config-file={}", file.display()))?;
+        Ok(Some(Sink::start(
+            "webhook",
+            *sink,
+            Box::new(Webhook { post, initial_backoff: self.webhook_backoff }),
+        )))
+    }
+}
+
+fn log_config(given: &Given<'_>) -> Result<Option<file::Config>, Error> {
+    let Some(path) = given.set("audit-log-path") else { return Ok(None) };
+    Ok(Some(file::Config {
+        path: path.into(),
+        is_legacy: match given.set("audit-log-format") {
+            None | Some("json") => false,
+            Some("legacy") => true,
+            Some(other) => {
+                return Err(Error::value("audit-log-format", other, "is not json or legacy"));
+            }
+        },
+        bytes_max: u64::from(given.parsed::<u32>("audit-log-maxsize")?) << 20,
+        retention: Retention {
+            n_max: given.parsed("audit-log-maxbackup")?,
+            days_max: given.parsed("audit-log-maxage")?,
+            compress: given.bool("audit-log-compress", false)?,
+        },
+    }))
+}
+
+/// Reads the flags that both backends have.
+fn sink_config(given: &Given<'_>, backend: &str) -> Result<sink::Config, Error> {
+    let flag = |suffix: &str| format!("audit-{backend}-{suffix}");
+    if let Some(other) = given.set(&flag("version")).filter(|version| *version != API_VERSION) {
+        return Err(Error::value(&flag("version"), other, format!("is not {API_VERSION}")));
+    }
+    let truncates = given.bool(&flag("truncate-enabled"), false)?;
+    let limit = |suffix| if truncates { given.parsed(&flag(suffix)) } else { Ok(usize::MAX) };
+    Ok(sink::Config {
+        mode: match given.or_default(&flag("mode")) {
+            "blocking" => Mode::Blocking,
+            "blocking-strict" => Mode::BlockingStrict,
+            "batch" => Mode::Batch(batching(given, backend)?),
+            other => {
+                return Err(Error::value(
+                    &flag("mode"),
+                    other,
+                    "is not batch, blocking or blocking-strict",
+                ));
+            }
+        },
+        event_bytes_max: limit("truncate-max-event-size")?,
+        batch_bytes_max: limit("truncate-max-batch-size")?,
+    })
+}
+
+fn batching(given: &Given<'_>, backend: &str) -> Result<Batching, Error> {
+    let flag = |suffix: &str| format!("audit-{backend}-batch-{suffix}");
+    let is_webhook = backend == "webhook";
+    let mut batching = Batching {
+        buffer_size: given.parsed::<NonZeroUsize>(&flag("buffer-size"))?.get(),
+        max_size: given.parsed::<NonZeroUsize>(&flag("max-size"))?.get(),
+        max_wait: given
+            .duration(&flag("max-wait"), Duration::from_secs(if is_webhook { 30 } else { 0 }))?,
+        throttle_interval: Duration::ZERO,
+        throttle_burst: 0,
+    };
+    if given.bool(&flag("throttle-enable"), is_webhook)? {
+        let qps: f64 = given.parsed(&flag("throttle-qps"))?;
+        batching.throttle_interval = Duration::try_from_secs_f64(qps.recip()).map_err(|_| {
+            Error::value(&flag("throttle-qps"), qps.to_string(), "must be positive")
+        })?;
+        batching.throttle_burst = given.parsed::<NonZeroU32>(&flag("throttle-burst"))?.get();
+    }
+    Ok(batching)
+}

@@ -1,0 +1,370 @@
+//! Every flag of `start`. Source of names and defaults: `kcp start options`.
+
+use Class::{NoMeaning, Refused};
+use Kind::{Bool, List, Value};
+
+/// What we do with a flag.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// It acts.
+    Acts,
+    /// It has no meaning here: accepted, with one warning line.
+    NoMeaning,
+    /// Its feature is not here yet: refused by name.
+    Refused,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Bool,
+    /// Takes a value; the last one counts.
+    Value,
+    /// Takes comma-separated values and may be repeated.
+    List,
+}
+
+pub struct Flag {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub class: Class,
+    pub group: &'static str,
+    /// Shown by `start --help`. `start options` shows every flag.
+    pub is_common: bool,
+    /// As `--help` shows it.
+    pub default: &'static str,
+    pub help: &'static str,
+}
+
+struct Group {
+    title: &'static str,
+    is_common: bool,
+    /// Name, kind, default and help.
+    flags: &'static [(&'static str, Kind, &'static str, &'static str)],
+}
+
+pub fn all() -> impl Iterator<Item = Flag> {
+    let acting = ACTING.iter().flat_map(|&Group { title: group, is_common, flags }| {
+        flags.iter().map(move |&(name, kind, default, help)| Flag {
+            name,
+            kind,
+            class: Class::Acts,
+            group,
+            is_common,
+            default,
+            help,
+        })
+    });
+    let others = PLAIN.iter().flat_map(|&(class, kind, names)| {
+        let group = match class {
+            Refused => "Not available in this version",
+            _ => "Accepted for compatibility with kcp, without effect",
+        };
+        names.iter().map(move |name| Flag {
+            name,
+            kind,
+            class,
+            group,
+            is_common: false,
+            default: "",
+            help: "",
+        })
+    });
+    acting.chain(others)
+}
+
+#[rustfmt::skip]
+const ACTING: &[Group] = &[
+    Group { title: "General", is_common: true, flags: &[
+        ("root-directory", Value, ".kcp",
+            "Where files are kept. Empty: no files, and --etcd-servers must be given"),
+        ("batteries-included", List, "admin,workspace-types",
+            "Bootstrap content: admin, user, workspace-types, metrics-viewer; +x and -x change the default"),
+        ("feature-gates", List, "",
+            "Name=true|false pairs; gates that are not built give one warning line"),
+        ("accept-unenforced", List, "",
+            "Start although these are not enforced by this version: 'admission' (policies and webhook configurations in the store), 'quota' (ResourceQuotas in the store). Not a flag of kcp"),
+    ]},
+    Group { title: "Serving", is_common: true, flags: &[
+        ("bind-address", Value, "0.0.0.0", "The address to serve on"),
+        ("secure-port", Value, "6443", "The port to serve on"),
+        ("experimental-bind-free-port", Bool, "false",
+            "Serve on a free port; needs --secure-port=0. It is printed and written to <root>/port"),
+        ("external-hostname", Value, "", "The host name under which clients reach this server"),
+        ("shard-base-url", Value, "", "The URL of this shard for other shards"),
+        ("shard-external-url", Value, "", "The URL that users see"),
+        ("shard-virtual-workspace-url", Value, "", "The base URL of virtual workspaces"),
+        ("run-virtual-workspaces", Bool, "true", "Serve the built-in virtual workspaces"),
+        ("miniproxy-mapping-file", Value, "",
+            "External backends under /services/, in the format of kcp-front-proxy's mapping file"),
+    ]},
+    Group { title: "TLS", is_common: true, flags: &[
+        ("cert-dir", Value, "<root-directory>",
+            "Where apiserver.crt and apiserver.key are, unless --tls-* are given"),
+        ("tls-cert-file", Value, "", "The serving certificate, PEM"),
+        ("tls-private-key-file", Value, "", "The serving key, PEM"),
+        ("tls-sni-cert-key", List, "", "Further serving pairs, cert,key[:name,...]"),
+        ("tls-min-version", Value, "VersionTLS12", "VersionTLS12 or VersionTLS13"),
+        ("root-ca-file", Value, "",
+            "The CA bundle published in every namespace; default: the serving CA"),
+    ]},
+    Group { title: "Authentication and authorization", is_common: true, flags: &[
+        ("service-account-key-file", List, "",
+            "Keys that verify service account tokens; checked at start"),
+        ("service-account-private-key-file", Value, "",
+            "The key that signs service account tokens; checked at start"),
+        ("token-auth-file", Value, "", "CSV of token,user,uid,groups"),
+        ("client-ca-file", Value, "", "CAs whose client certificates authenticate"),
+        ("anonymous-auth", Bool, "true", "Requests without credentials are system:anonymous"),
+        ("authorization-always-allow-paths", List, "/healthz,/readyz,/livez",
+            "Paths that need no authorization"),
+        ("kubeconfig-path", Value, "admin.kubeconfig",
+            "Where the admin kubeconfig is written, relative to the root directory"),
+    ]},
+    Group { title: "Storage", is_common: true, flags: &[
+        ("etcd-servers", List, "embedded",
+            "The store: 'embedded' (SQLite under the root directory), sqlite://<file>, postgres://user:password@host:port/database with libpq's sslmode, sslrootcert, sslcert, sslkey and options, or the https:// or http:// URLs of an etcd"),
+        ("etcd-cafile", Value, "",
+            "The authority of the certificates of a store at PostgreSQL or etcd"),
+        ("etcd-certfile", Value, "", "The client certificate for a store at PostgreSQL or etcd"),
+        ("etcd-keyfile", Value, "", "The key of --etcd-certfile"),
+        ("etcd-prefix", Value, "/registry", "What all keys begin with"),
+        ("etcd-compaction-interval", Value, "5m0s", "How often history is compacted; 0 is never"),
+    ]},
+    Group { title: "Controllers", is_common: true, flags: &[
+        ("run-controllers", Bool, "true", "Run the controllers in this process"),
+        ("enable-leader-election", Bool, "false",
+            "Of the servers on one store with this flag, only the elected leader bootstraps and runs the controllers"),
+    ]},
+    Group { title: "Limits and fairness (not flags of kcp)", is_common: true, flags: &[
+        ("outbound-allowed-networks", List, "",
+            "Internal networks (10.0.0.0/8,fd00::/8) in which the server may call users' webhooks. Loopback is allowed too if both --bind-address and the external URL are loopback"),
+        ("max-workspace-mib", Value, "1024",
+            "How much the objects of a workspace may take, in MiB of JSON"),
+        ("max-total-mib", Value, "half of the memory",
+            "How much the objects of all workspaces may take, in MiB of JSON"),
+        ("enable-priority-and-fairness", Bool, "true",
+            "Queue and pace requests by flow: one user in one workspace"),
+        ("max-requests-inflight", Value, "600",
+            "The server's seats. A request in progress takes 1 to 4"),
+        ("fairness-admin-seats", Value, "20", "Additional seats for administrators"),
+        ("fairness-flow-seats", Value, "100", "The seats of one flow; a user has twice as many"),
+        ("fairness-flow-queue", Value, "1000",
+            "How many requests of one flow may wait; a user has twice as many"),
+        ("fairness-queue-wait", Value, "10s", "How long a request waits before it gets 429"),
+        ("fairness-flow-cpu-percent", Value, "15",
+            "The share of all cores that one flow gets while quiet flows are active; a user gets twice as much"),
+    ]},
+    Group { title: "Audit", is_common: true, flags: &[
+        ("audit-policy-file", Value, "", "The audit policy: which requests are recorded"),
+        ("audit-log-path", Value, "", "The audit log; '-' is standard output"),
+        ("audit-webhook-config-file", Value, "",
+            "A kubeconfig for the webhook that receives audit events"),
+        ("audit-log-mode", Value, "blocking", "batch, blocking or blocking-strict"),
+        ("audit-webhook-mode", Value, "batch", "batch, blocking or blocking-strict"),
+        ("audit-log-maxsize", Value, "100", "Rotate the log at this size in MiB; 0: never"),
+        ("audit-log-maxage", Value, "366", "Days to keep rotated logs; 0: forever"),
+        ("audit-log-maxbackup", Value, "100", "How many rotated logs to keep; 0: all"),
+    ]},
+    Group { title: "Logs, traces and profiles", is_common: true, flags: &[
+        ("logging-format", Value, "text", "text or json"),
+        ("v", Value, "2",
+            "Log verbosity: 0 warnings, 2 also failed and slow requests, 3 every request, 4 debugging, 6 every reconcile"),
+        ("tracing-config-file", Value, "",
+            "A TracingConfiguration: where spans are exported with OTLP"),
+        ("profiling", Bool, "false", "Serve CPU and heap profiles under /debug/pprof"),
+    ]},
+    Group { title: "Shutdown", is_common: true, flags: &[
+        ("shutdown-delay-duration", Value, "0s", "How long to serve on after SIGTERM, not ready"),
+        ("shutdown-send-retry-after", Bool, "false",
+            "After the delay, answer new requests with 429 until those in flight are done"),
+        ("shutdown-watch-termination-grace-period", Value, "0s",
+            "After the delay, over how long watches may end one after another; 0s: a second"),
+        ("shutdown-idle-connections", Value, "0s",
+            "After the delay, how long an idle HTTP/1 connection is left to its client to close. Not a flag of kcp"),
+    ]},
+    Group { title: "Audit log details", is_common: false, flags: &[
+        ("audit-log-format", Value, "json", "json or legacy"),
+        ("audit-log-compress", Bool, "false", "Compress rotated logs with gzip"),
+        ("audit-log-batch-buffer-size", Value, "10000", "How many events may wait"),
+        ("audit-log-batch-max-size", Value, "1", "The most events in a batch"),
+        ("audit-log-batch-max-wait", Value, "0s", "How long a batch may take to fill"),
+        ("audit-log-batch-throttle-enable", Bool, "false", "Limit the rate of batches"),
+        ("audit-log-batch-throttle-qps", Value, "10", "Batches per second"),
+        ("audit-log-batch-throttle-burst", Value, "15", "Batches in a burst"),
+        ("audit-log-truncate-enabled", Bool, "false", "Apply the two size limits"),
+        ("audit-log-truncate-max-event-size", Value, "102400", "Larger events lose their objects"),
+        ("audit-log-truncate-max-batch-size", Value, "10485760", "Larger batches are split"),
+        ("audit-log-version", Value, "audit.k8s.io/v1", "The version of events"),
+    ]},
+    Group { title: "Audit webhook details", is_common: false, flags: &[
+        ("audit-webhook-initial-backoff", Value, "10s", "The delay before the first retry"),
+        ("audit-webhook-batch-initial-backoff", Value, "10s", "The old name of the flag above"),
+        ("audit-webhook-batch-buffer-size", Value, "10000", "How many events may wait"),
+        ("audit-webhook-batch-max-size", Value, "400", "The most events in a batch"),
+        ("audit-webhook-batch-max-wait", Value, "30s", "How long a batch may take to fill"),
+        ("audit-webhook-batch-throttle-enable", Bool, "true", "Limit the rate of batches"),
+        ("audit-webhook-batch-throttle-qps", Value, "10", "Batches per second"),
+        ("audit-webhook-batch-throttle-burst", Value, "15", "Batches in a burst"),
+        ("audit-webhook-truncate-enabled", Bool, "false", "Apply the two size limits"),
+        ("audit-webhook-truncate-max-event-size", Value, "102400",
+            "Larger events lose their objects"),
+        ("audit-webhook-truncate-max-batch-size", Value, "10485760", "Larger batches are split"),
+        ("audit-webhook-version", Value, "audit.k8s.io/v1", "The version of events"),
+    ]},
+    Group { title: "Leader election details", is_common: false, flags: &[
+        ("leader-election-namespace", Value, "kube-system",
+            "The namespace of the election's Lease, in system:admin"),
+        ("leader-election-name", Value, "kcp-controllers", "The name of the election's Lease"),
+        ("leader-election-lease-duration", Value, "8s",
+            "How long the others wait for a leader that does not renew; whole seconds"),
+        ("leader-election-renew-deadline", Value, "5s",
+            "A leader that has not renewed for this long steps down"),
+        ("leader-election-retry-period", Value, "2s",
+            "How often a leader renews, and one that failed tries again"),
+    ]},
+    Group { title: "Other", is_common: false, flags: &[
+        ("shard-name", Value, "root", "The name of this shard; only 'root' is served yet"),
+        ("tls-cipher-suites", List, "", "TLS 1.2 cipher suites to offer, by Go's names"),
+        ("service-account-signing-key-file", Value, "", "As --service-account-private-key-file"),
+        ("authentication-admin-token-path", Value, ".admin-token-store",
+            "Where the shard admin token's hash is kept"),
+        ("home-workspaces-home-creator-groups", List, "system:authenticated",
+            "Groups that may create home workspaces"),
+        ("enable-home-workspaces", Bool, "true",
+            "Accepted for its RBAC content; home workspaces themselves come later"),
+        ("http2-max-streams-per-connection", Value, "250",
+            "Concurrent streams of an HTTP/2 connection"),
+        ("disable-http2-serving", Bool, "false", "Serve HTTP/1.1 only"),
+        ("goaway-chance", Value, "0",
+            "The part of HTTP/2 requests, at most 0.02, whose clients are asked to connect anew"),
+    ]},
+];
+
+const PLAIN: &[(Class, Kind, &[&str])] = &[
+    (
+        NoMeaning,
+        Value,
+        &[
+            "embedded-etcd-directory",
+            "embedded-etcd-peer-port",
+            "embedded-etcd-client-port",
+            "embedded-etcd-wal-size-bytes",
+            "embedded-etcd-quota-backend-bytes",
+            "event-ttl",
+            "storage-backend",
+            "storage-media-type",
+            "storage-initialization-timeout",
+            "lease-reuse-duration-seconds",
+            "etcd-count-metric-poll-period",
+            "etcd-db-metric-poll-interval",
+            "etcd-healthcheck-timeout",
+            "etcd-readycheck-timeout",
+            "concurrent-serviceaccount-token-syncs",
+            "coordinated-leadership-lease-duration",
+            "coordinated-leadership-renew-deadline",
+            "coordinated-leadership-retry-period",
+            "livez-grace-period",
+            "log-flush-frequency",
+            "vmodule",
+            "show-hidden-metrics-for-version",
+            "allow-metric-labels-manifest",
+            "conversion-cel-transformation-timeout",
+            "logical-cluster-object-count-scan-interval",
+            "max-connection-bytes-per-sec",
+            "unsupported-run-individual-controllers",
+        ],
+    ),
+    (
+        NoMeaning,
+        List,
+        &[
+            "embedded-etcd-listen-metrics-urls",
+            "watch-cache-sizes",
+            "allow-metric-labels",
+            "disabled-metrics",
+            "tls-curve-preferences",
+            "emulated-version",
+        ],
+    ),
+    (
+        NoMeaning,
+        Bool,
+        &[
+            "embedded-etcd-force-new-cluster",
+            "watch-cache",
+            "contention-profiling",
+            "enable-logs-handler",
+            "permit-address-sharing",
+            "permit-port-sharing",
+            "service-account-extend-token-expiration",
+            "service-account-lookup",
+        ],
+    ),
+    (
+        Refused,
+        Value,
+        &[
+            "profiler-address",
+            "shard-kubeconfig-file",
+            "root-shard-kubeconfig-file",
+            "shard-virtual-workspace-ca-file",
+            "shard-client-cert-file",
+            "shard-client-key-file",
+            "mount-proxy-client-cert-file",
+            "mount-proxy-client-key-file",
+            "logical-cluster-admin-kubeconfig",
+            "external-logical-cluster-admin-kubeconfig",
+            "root-identities-file",
+            "logical-cluster-total-object-limit",
+            "authorization-webhook-config-file",
+            "authorization-webhook-version",
+            "authorization-webhook-cache-authorized-ttl",
+            "authorization-webhook-cache-unauthorized-ttl",
+            "cache-kubeconfig",
+            "cache-server-kubeconfig-file",
+            "authentication-config",
+            "authentication-token-webhook-cache-ttl",
+            "authentication-token-webhook-config-file",
+            "authentication-token-webhook-version",
+            "oidc-ca-file",
+            "oidc-client-id",
+            "oidc-groups-claim",
+            "oidc-groups-prefix",
+            "oidc-issuer-url",
+            "oidc-required-claim",
+            "oidc-username-claim",
+            "oidc-username-prefix",
+            "requestheader-client-ca-file",
+            "service-account-issuer",
+            "service-account-jwks-uri",
+            "service-account-max-token-expiration",
+            "service-account-signing-endpoint",
+            "encryption-provider-config",
+            "debug-socket-path",
+            "proxy-client-cert-file",
+            "proxy-client-key-file",
+        ],
+    ),
+    (
+        Refused,
+        List,
+        &[
+            "authorization-order",
+            "api-audiences",
+            "oidc-signing-algs",
+            "requestheader-allowed-names",
+            "requestheader-extra-headers-prefix",
+            "requestheader-group-headers",
+            "requestheader-username-headers",
+            "requestheader-uid-headers",
+            "cors-allowed-origins",
+            "strict-transport-security-directives",
+            "etcd-servers-overrides",
+        ],
+    ),
+    (
+        Refused,
+        Bool,
+        &["enable-bootstrap-token-auth", "encryption-provider-config-automatic-reload"],
+    ),
+];

@@ -1,0 +1,101 @@
+//! `initializingworkspaces` and `terminatingworkspaces`, where the controller of a WorkspaceType
+//! works on the workspaces that wait for it.
+//!
+//! | URL below the key                  | serves                                        |
+//! |------------------------------------|-----------------------------------------------|
+//! | `/clusters/*`                      | list and watch of the waiting LogicalClusters |
+//! | `/clusters/<c>/...logicalclusters` | get, and updates of the status                |
+//! | `/clusters/<c>/...`                | the content of the workspace, while it waits  |
+//!
+//! Source: kcp's `pkg/virtual/{initializing,terminating}workspaces`.
+
+mod gate;
+mod hook;
+mod status;
+
+use std::sync::Arc;
+
+use fp_admission::Chain;
+use fp_base::{ClusterScope, Gr};
+use fp_informer::{Informer, TableId};
+use fp_kcp::admission::TypeLookup;
+use fp_kcp::names::group;
+use fp_schema::ResourceInfo;
+use fp_verbs::request::Action;
+use fp_verbs::surface::{DeriveSurface, VirtualRequest};
+use fp_verbs::{Resolved, Surface};
+
+use self::gate::{Access, Gates};
+use self::hook::Hook;
+pub use self::hook::Lifecycle;
+use crate::filtered::Filtered;
+use crate::single::SingleResource;
+
+const LOGICAL_CLUSTERS: &str = "logicalclusters";
+
+/// The key of the virtual workspace is an initializer or a terminator: `<cluster>:<type>`.
+pub fn workspace(
+    lifecycle: Lifecycle,
+    shard: Arc<Surface>,
+    informer: &Informer,
+    types: TypeLookup,
+) -> DeriveSurface {
+    let table = TableId {
+        gr: Gr::new(group::CORE, LOGICAL_CLUSTERS),
+        segment: fp_schema::CUSTOM_RESOURCES.into(),
+    };
+    let gates = Arc::new(Gates {
+        authorizer: shard.authorizer.clone(),
+        logical_clusters: informer.table(&table),
+        types,
+    });
+    Box::new(move |request| {
+        let hook = Arc::new(Hook::new(lifecycle, request.key));
+        let access = access(request, &hook, &gates);
+        let surface = match access {
+            Access::Content => (*shard).clone(),
+            Access::LogicalClusters => logical_clusters(&shard, hook.clone(), request.cluster),
+        };
+        Surface { gate: Some(gates.gate(hook, access)), ..surface }
+    })
+}
+
+fn access(request: &VirtualRequest<'_>, hook: &Hook, gates: &Gates) -> Access {
+    let is_content = request.cluster.one().is_some_and(|cluster| match request.action {
+        Action::Resource { path, .. } => {
+            path.group != group::CORE || path.resource != LOGICAL_CLUSTERS
+        }
+        // Discovery shows the workspace's own APIs only while it waits.
+        Action::Path { .. } => {
+            gates.logical_cluster(cluster).is_some_and(|entry| hook.selects(&entry))
+        }
+    });
+    if is_content { Access::Content } else { Access::LogicalClusters }
+}
+
+/// A surface with only the LogicalClusters that wait for `hook`.
+fn logical_clusters(shard: &Surface, hook: Arc<Hook>, scope: &ClusterScope) -> Surface {
+    let verbs = if scope.one().is_some() { vec!["get"] } else { vec!["get", "list", "watch"] };
+    let info = match shard.resolver.resolve(
+        &ClusterScope::All,
+        group::CORE,
+        LOGICAL_CLUSTERS,
+        None,
+        false,
+    ) {
+        Resolved::Found(info) => Some(Arc::new(ResourceInfo { verbs, ..(*info).clone() })),
+        Resolved::Unknown | Resolved::Unavailable(_) => None,
+    };
+    // The table of trusted metadata reserves all conditions. `OwnStatus` takes its place, and is
+    // stricter about everything else.
+    let mut plugins = shard.admission.0.clone();
+    plugins.retain(|plugin| plugin.name() != fp_kcp::trusted::PLUGIN);
+    plugins.insert(0, Arc::new(status::OwnStatus(hook.clone())));
+    let filter = Arc::new(move |entry: &_| hook.selects(entry));
+    Surface {
+        resolver: Arc::new(SingleResource(info)),
+        backend: Arc::new(Filtered { inner: shard.backend.clone(), filter }),
+        admission: Chain(plugins),
+        ..shard.clone()
+    }
+}

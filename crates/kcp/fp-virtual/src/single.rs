@@ -1,0 +1,49 @@
+//! A resolver that serves one resource.
+
+use std::sync::Arc;
+
+use fp_base::ClusterScope;
+use fp_schema::ResourceInfo;
+use fp_verbs::{Resolved, Resolver};
+use tokio::sync::watch;
+
+/// `None` while bootstrap has not defined the resource.
+pub struct SingleResource(pub Option<Arc<ResourceInfo>>);
+
+impl Resolver for SingleResource {
+    fn resolve(
+        &self,
+        _: &ClusterScope,
+        group: &str,
+        resource: &str,
+        identity: Option<&str>,
+        _: bool,
+    ) -> Resolved {
+        match &self.0 {
+            Some(info)
+                if (&*info.gr.group, &*info.gr.resource, identity) == (group, resource, None) =>
+            {
+                Resolved::Found(info.clone())
+            }
+            Some(_) => Resolved::Unknown,
+            None => Resolved::Unavailable("the server is still starting".into()),
+        }
+    }
+
+    fn list(&self, _: &ClusterScope) -> Vec<Arc<ResourceInfo>> {
+        self.0.iter().cloned().collect()
+    }
+
+    fn fingerprint(&self, _: &ClusterScope) -> u64 {
+        // Inverted, because the shard's documents for the same cluster share the cache.
+        !self.0.as_ref().map_or(0, |info| info.content_hash)
+    }
+
+    fn ends(&self, _: &ClusterScope, _: &ResourceInfo) -> Option<watch::Receiver<bool>> {
+        None
+    }
+
+    fn is_virtual(&self) -> bool {
+        true
+    }
+}
