@@ -11,7 +11,7 @@ ARGS ?= --bind-address=127.0.0.1
 # Uses the same features as the unit tests, so that Cargo does not rebuild most crates.
 IT := --workspace --test it
 
-.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy tools etcd build debug
+.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale fairness writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
 
 ## run: build the server and start it (embedded store, files in .kcp); ARGS are start's flags
 run: build
@@ -69,6 +69,10 @@ siege: need tools build
 scale: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT) isolation::scale -- --ignored --nocapture --test-threads=1
+
+## fairness: the latency of 50 quiet tenants next to one that sends at full speed
+fairness: need-go build
+	cd tests/tools/fairload && $(GO) run . $(CARGO_TARGET_DIR)/release/ferroplane
 
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls
@@ -142,7 +146,7 @@ install: build
 
 # The test programs in Go: kubectl at a current version, client-go clients, etcd, and the field
 # manager of Kubernetes, which fp-apply is held against.
-tools: need-go need-caddy etcd
+tools: need-go need-caddy need-promtool etcd
 	mkdir -p $(TOOLS)
 	cd tests/tools/kubectl && $(GO) build -o $(TOOLS)/kubectl .
 	cd tests/tools/clientgo && $(GO) build -o $(TOOLS)/clientgo .
@@ -188,6 +192,13 @@ need-caddy:
 	  { apt-get download -qq caddy || { apt-get update -qq && apt-get download -qq caddy; }; } && \
 	  dpkg-deb -x caddy_*.deb . && install usr/bin/caddy ../caddy; } 2>/dev/null || \
 	  echo "caddy is missing, and apt-get has no package of it: the tests of deploy/caddy will not run"
+
+# Tests the alert rules. Unpacked like Caddy, so that no server is installed.
+need-promtool:
+	@test -x $(TOOLS)/promtool || { mkdir -p $(TOOLS)/prometheus-package && cd $(TOOLS)/prometheus-package && \
+	  { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && \
+	  dpkg-deb -x prometheus_*.deb . && install usr/bin/promtool ../promtool; } 2>/dev/null || \
+	  echo "promtool is missing, and apt-get has no package of it: the alert rules will not be tested"
 
 need-go:
 	@command -v $(GO) >/dev/null || { echo "go (1.26 or newer) is missing: the tests build kubectl with it"; exit 1; }

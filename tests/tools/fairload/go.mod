@@ -1,0 +1,3 @@
+module ferroplane.dev/fairload
+
+go 1.26
