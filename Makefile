@@ -151,6 +151,8 @@ tools: need-go need-caddy need-promtool etcd
 	cd tests/tools/kubectl && $(GO) build -o $(TOOLS)/kubectl .
 	cd tests/tools/clientgo && $(GO) build -o $(TOOLS)/clientgo .
 	cd tests/tools/rollclient && $(GO) build -o $(TOOLS)/rollclient .
+	cd tests/tools/collector && $(GO) build -o $(TOOLS)/collector .
+	$(GO) build -o $(TOOLS)/pprof cmd/pprof
 	cd tests/tools/etcdctl && $(GO) build -o $(TOOLS)/etcdctl .
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm3 helm.sh/helm/v3/cmd/helm
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm4 helm.sh/helm/v4/cmd/helm

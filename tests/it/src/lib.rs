@@ -7,6 +7,7 @@ pub mod cluster;
 #[path = "../../../crates/storage/fp-store-etcd/tests/etcd/server.rs"]
 pub mod etcd;
 pub mod raw;
+pub mod receiver;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Read;
@@ -38,6 +39,24 @@ fn path_of(variable: &str, name: &str) -> PathBuf {
         panic!("{variable} is not set: run the integration tests with `make integration`");
     };
     if name.is_empty() { path.into() } else { Path::new(&path).join(name) }
+}
+
+/// A temporary folder for the files that flags name.
+pub struct Files(TempDir);
+
+impl Default for Files {
+    fn default() -> Self {
+        Self(tempfile::tempdir().expect("make a folder"))
+    }
+}
+
+impl Files {
+    /// Writes a file and returns its path.
+    pub fn write(&self, name: &str, text: &str) -> String {
+        let path = self.0.path().join(name);
+        std::fs::write(&path, text).expect("write a file");
+        path.display().to_string()
+    }
 }
 
 /// A server that runs, and its root directory.

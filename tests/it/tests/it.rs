@@ -1,6 +1,7 @@
 //! The one integration test binary: the real program, driven by kubectl and by plain requests.
 
 mod it {
+    mod audit;
     mod backup;
     mod bad_input;
     mod bindings;
@@ -10,6 +11,7 @@ mod it {
     mod drain;
     mod etcd;
     mod exchange;
+    mod external;
     mod files;
     mod front;
     mod full_disk;
@@ -21,6 +23,7 @@ mod it {
     mod leader;
     mod manifest;
     mod objects;
+    mod observability;
     mod outbound;
     mod paths;
     mod postgres;

@@ -1,9 +1,9 @@
 //! The deployment files in `deploy/`: each as its tool takes it, and as it serves.
 //!
-//! systemd-analyze and Caddy are used where they are; elsewhere the tests say that they did not
-//! run.
+//! If systemd-analyze, Caddy or promtool is missing, its tests say that they did not run.
 
 mod caddy;
+mod monitoring;
 pub mod systemd;
 
 use std::io::Write;

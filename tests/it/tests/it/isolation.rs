@@ -3,7 +3,9 @@
 //! Each test lets somebody try, then asks four bystanders whether anything has changed for them.
 
 mod costly;
+mod fairness;
 mod floods;
+mod lifecycle;
 mod owners;
 mod providers;
 mod requests;
