@@ -121,7 +121,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ferroplane}
             exp_annotations:
-              summary: Most reconciles of a controller fail. Search the log for "reconcile failed".
+              summary: Most reconciles of a controller fail. Search the log for "reconcile failed"; conflicts need -v=4.
   - interval: 1m
     input_series:
       - series: 'apiserver_panics_total{job="ferroplane"}'

@@ -66,7 +66,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Most reconciles of a controller fail. Search the log for "reconcile failed".
+          summary: Most reconciles of a controller fail. Search the log for "reconcile failed"; conflicts need -v=4.
       - alert: FerroplanePanics
         expr: |
           increase(apiserver_panics_total{job="ferroplane"}[10m]) > 0

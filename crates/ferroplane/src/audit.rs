@@ -12,7 +12,7 @@ use fp_audit::file::{self, Log, Retention};
 use fp_audit::policy::API_VERSION;
 use fp_audit::sink::{self, Batching, Mode};
 use fp_audit::webhook::Webhook;
-use fp_audit::{Auditor, Policy, Sink};
+use fp_audit::{Auditor, Policy, Sink, Stage};
 
 use crate::flags::{Error, Given};
 
@@ -53,7 +53,13 @@ impl AuditOptions {
         let policy = std::fs::read(&self.policy_file).with_context(context)?;
         let policy = Policy::parse(&policy).with_context(context)?;
         let sinks = [self.log()?, self.webhook()?];
-        Ok(Arc::new(Auditor { policy, sinks: sinks.into_iter().flatten().collect() }))
+        let auditor = Auditor { policy, sinks: sinks.into_iter().flatten().collect() };
+        if auditor.is_strict() && auditor.policy.omits(Stage::RequestReceived) {
+            tracing::warn!(
+                "blocking-strict cannot reject requests for which the policy omits RequestReceived"
+            );
+        }
+        Ok(Arc::new(auditor))
     }
 
     fn log(&self) -> Result<Option<Sink>> {

@@ -52,7 +52,10 @@ fn main() -> ExitCode {
     let matches = command(&called).get_matches_from(args);
     match matches.subcommand() {
         Some(("start", given)) if given.subcommand_matches("options").is_some() => {
-            let mut start = flags::command().mut_args(|flag| flag.hide(false)).after_help(None);
+            let mut start = flags::command()
+                .bin_name(format!("{called} start"))
+                .mut_args(|flag| flag.hide(false))
+                .after_help(None);
             // `println!` would panic if a pager has closed the pipe.
             let _ = writeln!(std::io::stdout(), "{}", start.render_help());
             ExitCode::SUCCESS

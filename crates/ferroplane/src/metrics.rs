@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use fp_base::ClusterScope;
+use fp_base::{ClusterScope, Gr};
+use fp_informer::TableId;
 use fp_kcp::api::Phase;
 use fp_kcp::indexes::Indexes;
+use fp_kcp::names::group;
 use fp_registry::StoreBackend;
 use fp_verbs::Surface;
 use prometheus::core::{Collector, Desc};
@@ -16,6 +18,15 @@ use tracing::info;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORTED_MAX: usize = 10;
+/// Objects of these resources and of built-in ones are counted separately.
+const KCP_RESOURCES: [&str; 6] = [
+    "apibindings.apis.kcp.io",
+    "apiexports.apis.kcp.io",
+    "apiresourceschemas.apis.kcp.io",
+    "logicalclusters.core.kcp.io",
+    "workspaces.tenancy.kcp.io",
+    "workspacetypes.tenancy.kcp.io",
+];
 
 /// Adds the state of the shard and of the process to `/metrics`.
 pub fn register(shard: &'static str, backend: Arc<StoreBackend>, indexes: Indexes) -> Result<()> {
@@ -96,17 +107,28 @@ impl State {
         )?;
         let mut objects = BTreeMap::<_, u64>::new();
         for table in informer.tables() {
-            let is_builtin = table.id().segment.is_empty();
-            let resource = if is_builtin { table.id().gr.to_string() } else { "other".into() };
+            let name = table.id().gr.to_string();
+            let is_named = table.id().segment.is_empty() || KCP_RESOURCES.contains(&&*name);
+            let resource = if is_named { name } else { "other".into() };
             *objects.entry(resource).or_default() += table.count(&ClusterScope::All, None);
         }
         scrape.by(Opts::new("apiserver_storage_objects", "Stored objects."), "resource", objects)
     }
 
+    fn workspace_phases(&self) -> Vec<Phase> {
+        let Some(identity) = self.indexes.paths.tenancy_identity() else { return Vec::new() };
+        let table = TableId { gr: Gr::new(group::TENANCY, "workspaces"), segment: identity.into() };
+        let n_all = self.backend.informer().table(&table).count(&ClusterScope::All, None);
+        let mut phases = self.indexes.paths.workspace_phases();
+        // The path index only has the workspaces that have been given a cluster.
+        phases.resize(n_all as usize, Phase::Scheduling);
+        phases
+    }
+
     fn workspaces(&self, scrape: &Scrape) -> Result<()> {
         let of_clusters = self.indexes.clusters.all().into_iter().map(|(_, facts)| facts.phase);
         for (name, help, phases) in [
-            ("kcp_workspace_count", "Workspaces by phase.", self.indexes.paths.workspace_phases()),
+            ("kcp_workspace_count", "Workspaces by phase.", self.workspace_phases()),
             ("kcp_logicalcluster_count", "Logical clusters by phase.", of_clusters.collect()),
         ] {
             let count = |phase: Phase| {
@@ -122,7 +144,7 @@ impl State {
     }
 }
 
-/// Reads `/proc` directly: the library's collector would add a large dependency for five numbers.
+/// Reads `/proc` directly: the library's collector would add a large dependency for four numbers.
 fn process(scrape: &Scrape) -> Result<()> {
     let cpu = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     scrape.counter(

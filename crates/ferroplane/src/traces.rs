@@ -82,7 +82,7 @@ impl Exporter {
 impl Drop for Exporter {
     fn drop(&mut self) {
         if let Err(error) = self.provider.shutdown_with_timeout(FLUSH_MAX) {
-            tracing::warn!(%error, "export the last spans");
+            tracing::warn!(%error, "could not export the last spans");
         }
     }
 }

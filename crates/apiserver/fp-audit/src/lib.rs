@@ -1,7 +1,8 @@
 //! Audit logging as in Kubernetes: a policy selects requests, a [`Record`] turns each one into
 //! events, and every [`Sink`] passes the events to its [`Backend`].
 //!
-//! Invariant: when [`Receipt::wait`] returns, every blocking backend has taken the event or failed.
+//! Invariant: when [`Receipt::wait`] returns, every blocking backend has taken the event, failed
+//! or timed out.
 //! Deliberately absent: HTTP, flags, what a workspace is.
 
 mod encode;

@@ -4,7 +4,7 @@
 
 use fp_auth::Attributes;
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{Error, IgnoredAny};
 
 pub const API_VERSION: &str = "audit.k8s.io/v1";
 
@@ -36,6 +36,7 @@ pub struct Policy {
     kind: String,
     #[serde(rename = "metadata")]
     _metadata: IgnoredAny,
+    #[serde(deserialize_with = "rules")]
     rules: Vec<Rule>,
     omit_stages: Vec<Stage>,
     omit_managed_fields: bool,
@@ -101,10 +102,13 @@ impl Policy {
         if policy.rules.is_empty() {
             return Err(InvalidPolicy("the policy has no rules".into()));
         }
-        for (n, rule) in policy.rules.iter().enumerate() {
-            rule.validate().map_err(|why| InvalidPolicy(format!("rules[{n}]: {why}")))?;
-        }
         Ok(policy)
+    }
+
+    /// Whether a stage is omitted for any request.
+    pub fn omits(&self, stage: Stage) -> bool {
+        self.omit_stages.contains(&stage)
+            || self.rules.iter().any(|rule| rule.omit_stages.contains(&stage))
     }
 
     /// Applies the first rule that matches. Returns `None` if the request is not recorded.
@@ -181,6 +185,21 @@ impl GroupResources {
             && empty_or_any(&self.resource_names, |name| name == request.name)
             && empty_or_any(&self.resources, covers)
     }
+}
+
+/// Parses and validates the rules one by one, so that an error can say which is wrong.
+fn rules<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<Rule>, D::Error> {
+    let parse = |value| {
+        let rule: Rule = serde_json::from_value(value).map_err(|error| error.to_string())?;
+        rule.validate()?;
+        Ok::<_, String>(rule)
+    };
+    let values = Vec::deserialize(from)?.into_iter().enumerate();
+    values
+        .map(|(n, value)| {
+            parse(value).map_err(|why| D::Error::custom(format!("rules[{n}]: {why}")))
+        })
+        .collect()
 }
 
 fn empty_or_any<T>(conditions: &[T], holds: impl FnMut(&T) -> bool) -> bool {

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use fp_auth::{Attributes, Decision, User, Verdict};
 use fp_object::Value;
@@ -44,6 +45,7 @@ pub struct Record {
     /// `requestObject` and `responseObject`.
     objects: Vec<u8>,
     annotations: Vec<u8>,
+    has_response_object: bool,
     is_truncated: bool,
 }
 
@@ -76,6 +78,7 @@ impl Auditor {
             members,
             objects: Vec::new(),
             annotations: Vec::with_capacity(1024),
+            has_response_object: false,
             is_truncated: false,
         })
     }
@@ -108,16 +111,17 @@ impl Record {
     /// that passes reports the decision of the ones after it.
     pub fn set_verdict(&mut self, verdict: &Verdict) {
         let (overall, of_check) = match verdict.decision {
-            Decision::Allow => ("allow", "-decision\":\"Allowed\""),
-            Decision::Deny => ("forbid", "-decision\":\"Denied\""),
-            Decision::NoOpinion => ("forbid", "-decision\":\"NoOpinion\""),
+            Decision::Allow => ("allow", "Allowed"),
+            Decision::Deny => ("forbid", "Denied"),
+            Decision::NoOpinion => ("forbid", "NoOpinion"),
         };
         self.annotate("authorization.k8s.io/decision", overall);
         self.annotate("authorization.k8s.io/reason", &verdict.reason);
         let mut json = Json(&mut self.annotations);
         for check in &verdict.checks {
             const PREFIX: &str = ",\"request.auth.kcp.io/";
-            json.raw(PREFIX).raw(check.name).raw(of_check);
+            let decision = if check.has_no_opinion { "NoOpinion" } else { of_check };
+            json.raw(PREFIX).raw(check.name).raw("-decision\":").string(decision);
             json.raw(PREFIX).raw(check.name).raw("-reason\":").string(&check.reason);
         }
     }
@@ -126,8 +130,11 @@ impl Record {
         self.add_object("requestObject", object);
     }
 
+    /// Only the first call has an effect.
     pub fn set_response_object(&mut self, object: Value) {
-        self.add_object("responseObject", object);
+        if !std::mem::replace(&mut self.has_response_object, true) {
+            self.add_object("responseObject", object);
+        }
     }
 
     /// Notes that an object was too large to be recorded.
@@ -142,6 +149,10 @@ impl Record {
         if let Some(error) = error {
             json.member("status", "Failure").member("message", &error.message);
             json.member("reason", error.reason.as_str());
+            if let Some(details) = &error.details {
+                json.key("details").raw("{").member("name", &details.name);
+                json.member("group", &details.group).member("kind", &details.kind).raw("}");
+            }
         }
         json.key("code").raw(itoa::Buffer::new().format(code)).raw("}");
     }
@@ -188,11 +199,12 @@ impl Record {
 }
 
 impl Receipt {
-    /// Waits for all blocking backends. Returns false if one in strict mode has failed.
-    pub async fn wait(self) -> bool {
+    /// Waits for all blocking backends. Returns false if one in strict mode has failed or is late.
+    pub async fn wait(self, patience: Duration) -> bool {
         let mut may_proceed = true;
         for ticket in self.0 {
-            may_proceed &= ticket.wait().await;
+            may_proceed &= tokio::time::timeout(patience, ticket.wait()).await == Ok(true)
+                || !ticket.is_strict();
         }
         may_proceed
     }

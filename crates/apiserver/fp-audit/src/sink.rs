@@ -72,7 +72,7 @@ pub struct Sink {
     writer: JoinHandle<()>,
 }
 
-/// The claim of one event on a write.
+/// Refers to the write that will contain an event.
 pub(crate) struct Ticket {
     shared: Arc<Shared>,
     is_written: Arc<SetOnce<bool>>,
@@ -155,12 +155,16 @@ impl Drop for Sink {
 }
 
 impl Ticket {
-    /// Waits for the write. Returns false if it has failed in strict mode.
-    pub(crate) async fn wait(self) -> bool {
+    /// Waits for the write. Returns whether it has succeeded.
+    pub(crate) async fn wait(&self) -> bool {
         if !std::mem::replace(&mut self.shared.buffer.lock().is_due, true) {
             self.shared.changed.notify_one();
         }
-        *self.is_written.wait().await || !matches!(self.shared.config.mode, Mode::BlockingStrict)
+        *self.is_written.wait().await
+    }
+
+    pub(crate) fn is_strict(&self) -> bool {
+        matches!(self.shared.config.mode, Mode::BlockingStrict)
     }
 }
 
@@ -182,7 +186,7 @@ impl Shared {
         let Batching { max_size, max_wait, throttle_interval, throttle_burst, .. } =
             self.batching();
         let mut taken = Buffer::default();
-        // When the batches so far would have been sent, had none been allowed in a burst.
+        // A token bucket: each batch moves this time on by one interval.
         let mut paid_until = Instant::now();
         loop {
             self.until(|buffer| buffer.is_due || !buffer.ends.is_empty()).await;

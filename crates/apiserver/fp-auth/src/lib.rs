@@ -127,6 +127,14 @@ pub struct Check {
     /// The name in audit annotations, such as `02-content`.
     pub name: &'static str,
     pub reason: Cow<'static, str>,
+    /// The check found no rule that allows the request, and left the decision to the next one.
+    pub has_no_opinion: bool,
+}
+
+impl Check {
+    pub fn new(name: &'static str, reason: impl Into<Cow<'static, str>>) -> Self {
+        Self { name, reason: reason.into(), has_no_opinion: false }
+    }
 }
 
 impl Verdict {

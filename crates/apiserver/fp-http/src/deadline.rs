@@ -5,7 +5,7 @@ use std::time::Duration;
 use fp_object::duration;
 use fp_object::status::Status;
 use fp_verbs::RequestContext;
-use fp_verbs::request::{Query, Verb};
+use fp_verbs::request::{Query, Verb, first};
 
 /// The longest a request other than a watch may take, its body included (apiserver's
 /// `RequestTimeout`).
@@ -25,7 +25,7 @@ pub fn of(context: &RequestContext) -> Result<Duration, Status> {
 /// # Errors
 /// 400 for what is no duration, told before anyone is asked who they are.
 fn asked(query: &Query) -> Result<Option<Duration>, Status> {
-    let text = query.iter().find(|(key, _)| key == "timeout").map_or("", |(_, value)| value);
+    let text = first(query, "timeout").unwrap_or("");
     if text.is_empty() {
         return Ok(None);
     }

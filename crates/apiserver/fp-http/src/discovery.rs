@@ -65,8 +65,8 @@ impl Cache {
         found: Discovery,
     ) -> Result<Response<Body>, Status> {
         negotiate::check_listing(headers)?;
-        let aggregated =
-            negotiate::wants_aggregated(headers) && !context.surface.resolver.is_virtual();
+        let aggregated = negotiate::wants_aggregated(headers)
+            && !context.surface.resolver.has_virtual_discovery();
         let what = match found {
             Discovery::CoreVersions => What::Groups { core: true, aggregated },
             Discovery::Groups => What::Groups { core: false, aggregated },

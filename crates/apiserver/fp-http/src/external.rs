@@ -5,6 +5,7 @@
 //! has sent.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fp_auth::{User, Verdict};
@@ -19,6 +20,7 @@ use http::header::{CONNECTION, UPGRADE};
 use http::request::{Builder, Parts};
 use http::{HeaderMap, HeaderName, Request, Response};
 use http_body_util::BodyExt;
+use parking_lot::Mutex;
 
 use crate::answer::AUDIT_ID;
 use crate::body::{self, Body, RequestBody};
@@ -27,6 +29,8 @@ use crate::exchange;
 
 /// The memory of a connection to the backend. It also limits how many one user can open.
 const CONNECTION_BYTES: usize = 64 << 10;
+/// How often an unreachable backend is logged. Anyone can cause that error.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 /// Headers that only apply to one connection (RFC 9110, section 7.6.1).
 const HOP_BY_HOP: [&str; 8] = [
     "connection",
@@ -161,7 +165,12 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
 }
 
 fn unreachable(error: fp_net::Error) -> Status {
-    tracing::warn!(%error, "forward a request to an external backend");
+    static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut logged = LOGGED.lock();
+    if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
+        *logged = Some(Instant::now());
+        tracing::warn!(%error, "could not reach an external backend");
+    }
     Status::new(
         502,
         Reason::Unknown,

@@ -16,7 +16,7 @@ use fp_net::Peer;
 use fp_object::status::{About, Status};
 use fp_verbs::RequestContext;
 use fp_verbs::authorize::forbidden;
-use fp_verbs::memory::{self, Memory};
+use fp_verbs::memory;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
@@ -32,24 +32,30 @@ const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
 /// kcp's extra that confines a user to clusters.
 const SCOPES: &str = fp_auth::effective::SCOPES;
 
-/// The caller behind the credentials of a request.
+/// Sets the caller of the context from the request's credentials.
 pub async fn authenticate(
+    context: &mut RequestContext,
     authenticator: &dyn Authenticator,
     head: &Parts,
     peer: &Peer,
-) -> Result<Arc<User>, Status> {
-    let caller = verify(authenticator, &head.headers, peer).await?;
+) -> Result<(), Status> {
+    let caller = verify(authenticator, &head.headers, peer).await.map_err(|why| {
+        context.unauthenticated_because = Some(why);
+        Status::unauthorized()
+    })?;
     if caller.name != fp_auth::ANONYMOUS {
         peer.owner.get_or_init(|| memory::payer(&caller).into_owned());
     }
-    Ok(caller)
+    context.set_caller(caller);
+    Ok(())
 }
 
+/// The error is for the log.
 async fn verify(
     authenticator: &dyn Authenticator,
     headers: &HeaderMap,
     peer: &Peer,
-) -> Result<Arc<User>, Status> {
+) -> Result<Arc<User>, String> {
     let token = bearer(headers);
     let (client_cert, refused) = match peer.cert.trusted() {
         Ok(cert) => (cert, None),
@@ -63,8 +69,7 @@ async fn verify(
     }
     // A certificate that does not verify is worse than none: only a token can save the request.
     if let (Some(why), None) = (refused, token) {
-        tracing::debug!(addr = %peer.addr, why, "client certificate refused");
-        return Err(Status::unauthorized());
+        return Err(format!("the client certificate is not valid: {why}"));
     }
     match authenticator.authenticate(&Credentials { token, client_cert }).await {
         Ok(Some(user)) => {
@@ -74,11 +79,8 @@ async fn verify(
             }
             Ok(user)
         }
-        Ok(None) => Err(Status::unauthorized()),
-        Err(why) => {
-            tracing::debug!(addr = %peer.addr, %why, "credentials refused");
-            Err(Status::unauthorized())
-        }
+        Ok(None) => Err("no known credentials".into()),
+        Err(why) => Err(why.to_string()),
     }
 }
 
@@ -94,33 +96,15 @@ fn bearer(headers: &HeaderMap) -> Option<&str> {
 
 /// What the `Impersonate-*` headers ask for.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Asked {
+pub struct Asked {
     user: String,
     groups: Vec<String>,
     uid: String,
     extra: BTreeMap<String, Vec<String>>,
 }
 
-/// Sets the user of the context to the one that the headers name, if the caller may act as that user.
-pub async fn impersonate(
-    context: &mut RequestContext,
-    memory: &Arc<Memory>,
-    headers: &HeaderMap,
-) -> Result<(), Status> {
-    let Some(asked) = asked(headers)? else { return Ok(()) };
-    // Tenants can make each check long: they write the rules.
-    let share = memory.share(&context.caller);
-    let checks = act_as(
-        &*context.surface.authorizer,
-        asked,
-        context.caller.clone(),
-        context.cluster.as_ref(),
-    );
-    context.user = share.work(Box::pin(checks).as_mut()).await?;
-    Ok(())
-}
-
-async fn act_as(
+/// The user that `asked` describes, if the caller may act as that user.
+pub async fn act_as(
     authorizer: &dyn Authorizer,
     asked: Asked,
     caller: Arc<User>,
@@ -240,7 +224,7 @@ fn reserved(caller: &User, asked: &Asked) -> bool {
     user || asked.groups.iter().any(group) || asked.extra.keys().any(|key| key.contains("kcp.io"))
 }
 
-fn asked(headers: &HeaderMap) -> Result<Option<Asked>, Status> {
+pub fn asked(headers: &HeaderMap) -> Result<Option<Asked>, Status> {
     let mut asked = Asked::default();
     let mut n_things = 0;
     for (name, value) in headers {

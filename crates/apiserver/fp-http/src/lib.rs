@@ -2,7 +2,7 @@
 //!
 //! `pipeline.rs` has the order in which a request is handled, and `mounts.rs` selects its surface.
 //!
-//! Invariants: no route but health answers an unauthenticated caller; no redirect is ever sent;
+//! Invariants: every request is authorized, here or by its external backend; we never redirect;
 //! an entry's bytes are not parsed to be sent as JSON.
 //! Deliberately absent: registries, stores, what a Workspace is.
 
@@ -19,13 +19,13 @@ pub mod health;
 mod identity;
 mod inflight;
 mod list;
+mod lookup;
 mod mounts;
 pub mod negotiate;
 mod openapi;
 mod packed;
 mod paths;
 mod pipeline;
-mod place;
 mod pprof;
 mod resource;
 mod server;

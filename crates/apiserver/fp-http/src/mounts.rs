@@ -19,7 +19,7 @@ use http::request::Parts;
 
 use crate::external::External;
 use crate::health::Health;
-use crate::place::Place;
+use crate::lookup::Lookup;
 use crate::{exchange, resource};
 
 pub struct Mounts {
@@ -59,12 +59,12 @@ impl Mounts {
     /// Fills in the surface, the cluster and the action of a request.
     ///
     /// # Errors
-    /// 400 for a target that is not canonical. Other errors wait in the [`Place`].
+    /// 400 for a target that is not canonical. Other errors wait in the [`Lookup`].
     pub(crate) fn locate(
         &self,
         context: &mut RequestContext,
         head: &Parts,
-    ) -> Result<(Destination<'_>, Place), Status> {
+    ) -> Result<(Destination<'_>, Lookup), Status> {
         let (path, query) =
             url::decode(exchange::target(head)).map_err(|e| Status::bad_request(e.to_string()))?;
         context.request.query = query.map(url::query_pairs).unwrap_or_default();
@@ -82,19 +82,21 @@ impl Mounts {
                 Action::Path { verb: exchange::path_verb(&head.method), path: path.to_owned() }
             }
         };
-        let place = match mount {
+        let lookup = match mount {
             None => {
-                context.is_health_check = Health::serves(below_cluster);
-                Place::on_shard(context, cluster, below_cluster)
+                // In a workspace, the paths of single checks are authorized by the tenant's rules.
+                context.is_health_check = Health::serves(below_cluster)
+                    && (cluster.is_none() || !below_cluster[1..].contains('/'));
+                Lookup::on_shard(context, cluster, below_cluster)
             }
             Some(Mount::Virtual(derive)) => enter_virtual(context, derive, key),
             Some(Mount::External(backend)) => {
                 context.surface = backend.surface(&self.shard);
-                return Ok((Destination::External(backend), Place::Open));
+                return Ok((Destination::External(backend), Lookup::Open));
             }
         };
         let is_resource = context.action.verb().is_some();
-        Ok((if is_resource { Destination::Resource } else { Destination::Path }, place))
+        Ok((if is_resource { Destination::Resource } else { Destination::Path }, lookup))
     }
 
     /// Splits a path into its mount, the key, and the rest from `/clusters/` on.
@@ -111,17 +113,17 @@ impl Mounts {
 
 /// As in kcp, a virtual workspace takes a cluster name, not a path. Resolving paths there would
 /// show its users which workspaces exist.
-fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str) -> Place {
+fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str) -> Lookup {
     let cluster = match (&*context.workspace, fp_base::ClusterName::parse(&context.workspace)) {
         ("*", _) => ClusterScope::All,
         (_, Ok(name)) => ClusterScope::One(name),
         (_, Err(_)) => {
             let why = "the URL of a virtual workspace must continue with /clusters/* or /clusters/<name of a logical cluster>; a workspace path does not work there";
-            return Place::Invalid(Status::bad_request(why));
+            return Lookup::Invalid(Status::bad_request(why));
         }
     };
     context.surface =
         Arc::new(derive(&VirtualRequest { key, cluster: &cluster, action: &context.action }));
     context.cluster = Some(cluster);
-    Place::Open
+    Lookup::Open
 }

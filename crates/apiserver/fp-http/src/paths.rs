@@ -17,7 +17,7 @@ use crate::body::Body;
 use crate::health::Health;
 use crate::negotiate::JSON;
 use crate::statusz::Statusz;
-use crate::{answer, discovery, negotiate, openapi, place, pprof, unknown};
+use crate::{answer, discovery, negotiate, openapi, pprof, unknown};
 
 const EXPOSITION: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4");
 const OPENID_CONFIGURATION: &str = "/.well-known/openid-configuration";
@@ -76,7 +76,7 @@ impl Paths {
             return Ok(answer::text(report.code, report.text));
         }
         // Tenants may read every path in their own workspaces, also through a virtual one.
-        if place::is_shard_path(path) && !context.workspace.is_empty() {
+        if url::is_shard_path(path) && !context.workspace.is_empty() {
             return Err(Status::no_such_resource());
         }
         match path.strip_suffix('/').filter(|p| !p.is_empty()).unwrap_or(path) {

@@ -34,15 +34,9 @@ impl Server {
         let (head, mut body) = request.into_parts();
         let _counted = self.inflight.request(&head.method);
         let mut exchange = Exchange::begin(&head, &peer, self.mounts.shard());
-        let span = exchange.context.span.clone();
-        if let Some(join) = self.join_trace
-            && let Some(Ok(parent)) = head.headers.get("traceparent").map(HeaderValue::to_str)
-        {
-            join(&span, parent);
-        }
         let outcome = {
             let work = pin!(self.respond(&mut exchange, &head, &peer, &mut body));
-            AssertUnwindSafe(work).catch_unwind().instrument(span).await
+            AssertUnwindSafe(work).catch_unwind().await
         };
         let mut response = self.finish(exchange, &head, outcome.ok()).await;
         self.release(head, &peer, &mut body, &mut response).await;
@@ -62,22 +56,31 @@ impl Server {
         *long_head = spare::cover_head(&self.memory, peer, head)?;
         // The surface and the cluster come first, because authentication may depend on them. If the
         // cluster does not exist, that error is held back until authorization has decided.
-        let (destination, place) = self.mounts.locate(context, head)?;
+        let (destination, lookup) = self.mounts.locate(context, head)?;
         if let Some(refusal) = self.drain.refusal(head) {
             return Ok(refusal);
         }
         let deadline = deadline::of(context)?;
-        let work = pin!(async {
-            context.set_caller(identity::authenticate(&*self.authenticator, head, peer).await?);
+        let filters = pin!(async {
+            identity::authenticate(context, &*self.authenticator, head, peer).await?;
+            if long_head.is_some() {
+                // From now on the connection's user pays for the head, not all anonymous callers.
+                *long_head = spare::cover_head(&self.memory, peer, head)?;
+            }
             // The audit policy applies to the caller, and must see a failed impersonation.
-            context.begin_audit().await?;
-            identity::impersonate(context, &self.memory, &head.headers).await?;
+            let received = context.begin_audit();
+            if let Some(asked) = identity::asked(&head.headers)? {
+                Box::pin(self.impersonate(context, pacer, asked)).await?;
+            }
             // The queue needs the user. It comes before authorization, which tenants can make
             // expensive because they write the rules.
             let (_seats, share) = self.enqueue(context, pacer, body.size_hint().lower()).await?;
-            let work = pin!(async {
+            // Waiting for audit comes after the queue, which limits how many requests do so.
+            context.await_audit(received).await?;
+            let span = self.span(context, head);
+            let handler = pin!(async {
                 // Only an authorized caller can make the server read a body.
-                let authorized = place.authorize(context).await?;
+                let authorized = lookup.authorize(context).await?;
                 match destination {
                     Destination::Resource => {
                         resource::respond(context, authorized, head, body, &share, &self.drain)
@@ -89,10 +92,47 @@ impl Server {
                     }
                 }
             });
-            // Busy flows are slowed down, and long steps leave the request threads.
-            pacer.run(pin!(share.work(work))).await
+            // Long steps leave the request threads, and busy flows are slowed down.
+            share.work(pin!(pacer.run(handler))).instrument(span).await
         });
-        tokio::time::timeout(deadline, work).await.map_err(|_| deadline::timed_out())?
+        tokio::time::timeout(deadline, filters).await.map_err(|_| deadline::timed_out())?
+    }
+
+    /// Tenants can make the checks of an impersonation expensive, so they pass through the queue too.
+    async fn impersonate(
+        &self,
+        context: &mut RequestContext,
+        pacer: &mut Pacer,
+        asked: identity::Asked,
+    ) -> Result<(), Status> {
+        context.is_health_check = false;
+        let (surface, cluster) = (context.surface.clone(), context.cluster.clone());
+        let checks = pin!(identity::act_as(
+            &*surface.authorizer,
+            asked,
+            context.caller.clone(),
+            cluster.as_ref()
+        ));
+        // A member of `system:masters` can be a proxy, whose users must not share one queue.
+        context.user = if context.caller.is_master() {
+            checks.await?
+        } else {
+            let (_seats, share) = self.enqueue(context, pacer, 0).await?;
+            share.work(pin!(pacer.run(checks))).await?
+        };
+        Ok(())
+    }
+
+    /// The request's span. Only an authenticated caller may make it part of a trace, because that
+    /// overrides the sampling rate.
+    fn span(&self, context: &RequestContext, head: &Parts) -> tracing::Span {
+        if let Some(join) = self.join_trace
+            && context.caller.name != fp_auth::ANONYMOUS
+            && let Some(Ok(parent)) = head.headers.get("traceparent").map(HeaderValue::to_str)
+        {
+            join(&context.span, parent);
+        }
+        context.span.clone()
     }
 
     /// Waits for seats, which the request holds until its response begins, and for one of the
@@ -106,11 +146,10 @@ impl Server {
         if context.is_health_check {
             return Ok((None, self.memory.share(context.payer())));
         }
-        let mut seats = None;
-        if let Some(fairness) = &self.fairness {
-            let (taken, limited) = fairness.admit(context, body_bytes as usize).await?;
-            (seats, *pacer) = (Some(taken), limited);
-        }
+        let seats = match &self.fairness {
+            Some(fairness) => Some(fairness.admit(context, pacer, body_bytes as usize).await?),
+            None => None,
+        };
         Ok((seats, self.memory.enter(context.payer()).await?))
     }
 

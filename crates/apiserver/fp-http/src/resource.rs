@@ -39,13 +39,14 @@ pub async fn respond(
     share: &Share,
     drain: &Drain,
 ) -> Result<Response<Body>, Status> {
-    let accepted = match read(context, head, body, share).await {
-        Ok(accepted) => accepted,
+    let (accepted, include) = match read(context, head, body, share).await {
+        Ok(form) => form,
         Err(status) if is_served(context) => return Err(status),
         Err(_) => return Err(Status::no_such_resource()),
     };
     let served = fp_verbs::serve(context, share, authorized).await?;
-    let mut response = encode_response(context, served, accepted, head, share, drain).await?;
+    let mut response =
+        encode_response(context, served, accepted, include, head, share, drain).await?;
     if matches!(context.action.verb(), Some(Verb::Get | Verb::List)) {
         return answer::finish_read(response, head, share).await;
     }
@@ -60,12 +61,13 @@ async fn read(
     head: &Parts,
     body: &mut impl RequestBody,
     share: &Share,
-) -> Result<Accepted, Status> {
-    let accepted = accepted(context, &head.headers)?;
+) -> Result<(Accepted, table::Include), Status> {
+    // Checked before the verb runs: a write that has happened must not be reported as rejected.
+    let form = (accepted(context, &head.headers)?, table::include(&context.request.query)?);
     let method = method(&head.method).ok_or_else(unknown::method_not_allowed)?;
     // The type of a delete's body matters only when there is one.
     if method == Method::Get || (method == Method::Delete && body.is_end_stream()) {
-        return Ok(accepted);
+        return Ok(form);
     }
     context.request.deep_sar =
         context.user.is_master() && head.headers.get(DEEP_SAR).is_some_and(|v| v == "true");
@@ -80,7 +82,7 @@ async fn read(
     if context.surface.gate.is_some() {
         context.authorize().await?;
     }
-    Ok(accepted)
+    Ok(form)
 }
 
 /// Negotiates the form of the response.
@@ -128,11 +130,11 @@ async fn encode_response(
     context: &RequestContext,
     response: response::Response,
     accepted: Accepted,
+    include: table::Include,
     head: &Parts,
     share: &Share,
     drain: &Drain,
 ) -> Result<Response<Body>, Status> {
-    let include = table::include(&context.request.query)?;
     let content_type = accepted.format.content_type();
     Ok(match response {
         response::Response::Watch(watch) => {

@@ -6,14 +6,14 @@ use fp_object::status::Status;
 pub use fp_schema::table::{Include, Options};
 use fp_schema::table::{Now, Printer};
 use fp_verbs::list::ListMeta;
-use fp_verbs::request::Query;
+use fp_verbs::request::{Query, first};
 use fp_verbs::view::View;
 
 use crate::encode;
 
 /// The query's `includeObject`; metadata when it has none.
 pub fn include(query: &Query) -> Result<Include, Status> {
-    match query.iter().find(|(k, _)| k == "includeObject").map_or("", |(_, v)| v) {
+    match first(query, "includeObject").unwrap_or("") {
         "" | "Metadata" => Ok(Include::Metadata),
         "None" => Ok(Include::None),
         "Object" => Ok(Include::Object),

@@ -28,6 +28,11 @@ use crate::usage::Meter;
 /// nginx's code for a request that the client has cancelled.
 const CANCELLED: u16 = 499;
 
+/// How long a request waits for a blocking audit backend. Anyone can send requests that fail, and
+/// they hold no seat, so they only wait briefly.
+const AUDIT_WAIT: Duration = Duration::from_secs(10);
+const AUDIT_WAIT_IF_FAILED: Duration = Duration::from_millis(100);
+
 /// The user of a request that has not been authenticated.
 static NOBODY: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
 
@@ -35,7 +40,7 @@ pub struct RequestContext {
     /// The audit ID.
     pub id: String,
     pub received: Instant,
-    /// The addresses that proxies have reported, then the peer's. Empty for the server's own writes.
+    /// The addresses that proxies have reported, then the peer's.
     pub source_ips: Vec<IpAddr>,
     /// The request target as it was sent.
     pub uri: String,
@@ -49,9 +54,13 @@ pub struct RequestContext {
     pub request: Request,
     /// Health checks never wait for the queue or for audit, and their failures are not logged.
     pub is_health_check: bool,
+    /// A write by the server itself.
+    pub(crate) is_internal: bool,
 
     /// The authenticated user, before impersonation.
     pub caller: Arc<User>,
+    /// Why authentication has failed, for the log.
+    pub unauthenticated_because: Option<String>,
     /// The user after impersonation.
     pub user: Arc<User>,
     /// How long the request has waited in the queue.
@@ -113,7 +122,9 @@ impl RequestContext {
             action,
             request: Request::default(),
             is_health_check: false,
+            is_internal: false,
             caller: NOBODY.clone(),
+            unauthenticated_because: None,
             user: NOBODY.clone(),
             queued: Duration::ZERO,
             meter: Meter::default(),
@@ -149,15 +160,19 @@ impl RequestContext {
         Attributes { name: self.created_name.as_deref().unwrap_or(attributes.name), ..attributes }
     }
 
-    /// Emits the `RequestReceived` event. A write waits for it, so that a crash cannot leave a
-    /// change without a trace.
-    pub async fn begin_audit(&mut self) -> Result<(), Status> {
+    /// Emits the `RequestReceived` event.
+    pub fn begin_audit(&mut self) -> Receipt {
         self.open_record();
-        let Audit::Open(record) = &self.audit else { return Ok(()) };
-        let receipt = record.emit(Stage::RequestReceived, &self.attributes());
-        let must_wait = self.action.verb().is_some_and(|verb| !verb.is_read())
-            || self.surface.auditor.as_ref().is_some_and(|auditor| auditor.is_strict());
-        if must_wait && self.waits_for_audit() && !receipt.wait().await {
+        let Audit::Open(record) = &self.audit else { return Receipt::default() };
+        record.emit(Stage::RequestReceived, &self.attributes())
+    }
+
+    /// Makes a write wait for its `RequestReceived` event, so that a crash cannot leave a change
+    /// without a trace. In strict mode, reads wait too.
+    pub async fn await_audit(&self, received: Receipt) -> Result<(), Status> {
+        let Some(auditor) = &self.surface.auditor else { return Ok(()) };
+        let must_wait = self.waits_for_audit() && (!self.action.is_read() || auditor.is_strict());
+        if must_wait && !received.wait(AUDIT_WAIT).await {
             return Err(Status::internal("failed to store audit event"));
         }
         Ok(())
@@ -218,7 +233,7 @@ impl RequestContext {
             self.request.query = Vec::new();
         }
         if self.waits_for_audit() {
-            receipt.wait().await;
+            receipt.wait(if code < 400 { AUDIT_WAIT } else { AUDIT_WAIT_IF_FAILED }).await;
         }
     }
 
@@ -227,7 +242,7 @@ impl RequestContext {
     pub fn charge(&self, n_requests: u64) {
         if let Some(cluster) = &self.cluster
             && !self.is_health_check
-            && self.verdict.as_ref().map_or(self.is_internal(), Verdict::allowed)
+            && self.verdict.as_ref().map_or(self.is_internal, Verdict::allowed)
         {
             self.surface.usage.add(cluster, self.meter.take(), n_requests);
         }
@@ -241,13 +256,9 @@ impl RequestContext {
         }
     }
 
-    fn is_internal(&self) -> bool {
-        self.source_ips.is_empty()
-    }
-
     /// A stalled audit backend must not cost the server its leader lease or its liveness.
     fn waits_for_audit(&self) -> bool {
-        !self.is_internal() && !self.is_health_check
+        !self.is_internal && !self.is_health_check
     }
 
     fn open_record(&mut self) {
@@ -274,6 +285,8 @@ impl RequestContext {
             let path =
                 needs_lookup.then(|| self.surface.directory.workspace_path(cluster)).flatten();
             record.annotate("kcp.io/path", path.as_deref().unwrap_or(&self.workspace));
+        } else {
+            record.annotate("kcp.io/path", &self.workspace);
         }
         Some(record)
     }
@@ -312,6 +325,7 @@ impl Drop for RequestContext {
         self.emit_outcome(Stage::ResponseComplete);
         self.charge(1);
         let duration = self.received.elapsed();
+        let denial = self.verdict.as_ref().filter(|v| !v.allowed()).and_then(|v| v.checks.last());
         let report = Report {
             id: &self.id,
             uri: &self.uri,
@@ -321,7 +335,9 @@ impl Drop for RequestContext {
             attributes: self.attributes(),
             request: &self.request,
             resource: self.resource.as_deref(),
-            verdict: self.verdict.as_ref(),
+            denied_because: denial
+                .map(|check| &*check.reason)
+                .or(self.unauthenticated_because.as_deref()),
             code: self.code,
             error: self.error.as_ref(),
             queued: self.queued,
@@ -330,7 +346,7 @@ impl Drop for RequestContext {
         };
         report.trace(&self.span);
         // Controllers log their own failures, and have their own metrics.
-        if !self.is_internal() {
+        if !self.is_internal {
             report.log(self.is_health_check);
             report.count();
         }

@@ -34,7 +34,7 @@ pub const ADMIN_SEATS: usize = 20;
 
 /// A user's limits are this many times those of a flow.
 const USER_FACTOR: usize = 2;
-const GUARANTEED_SEATS: usize = 4;
+const GUARANTEED_SEATS: usize = 4 * WIDTH_MAX;
 /// The seats of the most expensive request.
 const WIDTH_MAX: usize = 4;
 const ITEMS_PER_SEAT: usize = 250;
@@ -116,15 +116,16 @@ impl Fairness {
         }
     }
 
-    /// Waits for the request's seats. The caller must run the request through the pacer.
+    /// Waits for the request's seats, and gives its pacer the budgets of the flow and the user.
     ///
     /// # Errors
     /// 429 if the queue is full or the request has waited too long.
     pub async fn admit(
         &self,
         context: &mut RequestContext,
+        pacer: &mut Pacer,
         body_bytes: usize,
-    ) -> Result<(Seats, Pacer), Status> {
+    ) -> Result<Seats, Status> {
         // Leases have accounts of their own, so they never wait behind the user's other requests. A
         // full exemption would let tenants flood the server with them.
         let user_key =
@@ -148,12 +149,15 @@ impl Fairness {
         } else {
             Some(self.take(&self.seats, width, queues, context).await?)
         };
-        let pacer =
-            Pacer::limited(context.meter.clone(), [flow.budget.clone(), user.budget.clone()]);
-        Ok((
-            Seats { _permits: [Some(of_flow), Some(of_user), of_server], _accounts: [flow, user] },
-            pacer,
-        ))
+        pacer.limit([flow.budget.clone(), user.budget.clone()]);
+        // Lease renewals, metric scrapes and anonymous requests are no reason to slow anyone down.
+        if context.action.verb().is_some()
+            && !is_lease(&context.action)
+            && context.caller.name != fp_auth::ANONYMOUS
+        {
+            pacer.note_request(context.received);
+        }
+        Ok(Seats { _permits: [Some(of_flow), Some(of_user), of_server], _accounts: [flow, user] })
     }
 
     /// Takes seats. While it waits for them, the request has a place in both `queues`.
@@ -229,7 +233,7 @@ fn is_lease(action: &Action) -> bool {
 fn rejected(reason: &str) -> Status {
     metrics::REJECTED.with_label_values(&[reason]).inc();
     Status::too_many_requests(
-        format!("too many of your requests are waiting ({reason}), please try again later"),
+        format!("too many requests are waiting ({reason}), please try again later"),
         1,
     )
 }

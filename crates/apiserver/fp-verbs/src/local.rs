@@ -160,8 +160,7 @@ impl LocalClient {
         let mut unheard = Vec::new();
         let mut write = self.write(&scope, &info, at, Sub::Whole, &mut unheard)?;
         settle(&info, write.target.version, &mut object)?;
-        let context =
-            self.begin(Verb::Create, at, Sub::Main, || Some(object.clone().into())).await?;
+        let context = self.begin(Verb::Create, at, Sub::Main, || Some(object.clone().into()));
         let work = pin!(async {
             let stored = create::run(&mut write, object).await?;
             content(&write, stored).await
@@ -220,7 +219,7 @@ impl LocalClient {
         let info = self.found(at)?;
         self.compile(at, &info).await?;
         settle(&info, served(&info, gvr)?, &mut object)?;
-        let context = self.begin(Verb::Update, at, sub, || Some(object.clone().into())).await?;
+        let context = self.begin(Verb::Update, at, sub, || Some(object.clone().into()));
         let change = &mut Replace::new(object);
         run(context, pin!(self.change(&info, at, sub, change)), |updated| Some(updated)).await
     }
@@ -229,7 +228,7 @@ impl LocalClient {
     pub async fn merge(&self, at: At<'_>, sub: Sub, patch: &Value) -> Result<Object, Status> {
         let body = serde_json::to_vec(patch).expect("a JSON value is JSON");
         let (info, change) = (self.found(at)?, &mut Merge(body));
-        let context = self.begin(Verb::Patch, at, sub, || Some(patch.clone())).await?;
+        let context = self.begin(Verb::Patch, at, sub, || Some(patch.clone()));
         run(context, pin!(self.change(&info, at, sub, change)), |patched| Some(patched)).await
     }
 
@@ -269,7 +268,7 @@ impl LocalClient {
             propagation,
             ..DeleteOptions::default()
         };
-        let context = self.begin(Verb::Delete, at, Sub::Main, || None).await?;
+        let context = self.begin(Verb::Delete, at, Sub::Main, || None);
         run(context, pin!(delete::run(&mut write, &options)), |_| None).await
     }
 
@@ -290,18 +289,18 @@ impl LocalClient {
         let (scope, info) = (ClusterScope::One(at.cluster.clone()), self.found(at)?);
         let mut unheard = Vec::new();
         let mut write = self.write(&scope, &info, at, Sub::Main, &mut unheard)?;
-        let context = self.begin(Verb::Patch, at, Sub::Main, || None).await?;
+        let context = self.begin(Verb::Patch, at, Sub::Main, || None);
         run(context, pin!(metadata::change(&mut write, uid, change)), |_| None).await
     }
 
     /// Builds the context of a write. `object` is only called if the audit policy asks for it.
-    async fn begin(
+    fn begin(
         &self,
         verb: Verb,
         at: At<'_>,
         sub: Sub,
         object: impl FnOnce() -> Option<Value>,
-    ) -> Result<Box<RequestContext>, Status> {
+    ) -> Box<RequestContext> {
         let path = resource_path(at, sub);
         let uri = format!("/clusters/{}{path}", at.cluster);
         let action = Action::Resource { verb, path, selected_name: None };
@@ -310,13 +309,14 @@ impl LocalClient {
         context.uri = uri;
         context.cluster = Some(ClusterScope::One(at.cluster.clone()));
         context.set_caller(self.user.clone());
-        context.begin_audit().await?;
+        context.is_internal = true;
+        context.begin_audit();
         if let Some(record) = context.audit_at(Level::Request)
             && let Some(object) = object()
         {
             record.set_request_object(object);
         }
-        Ok(context)
+        context
     }
 
     fn write<'a>(

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::yield_now;
 
-use self::steps::{LONG_WORK_BYTES, Pace};
+use self::steps::{LONG_WORK_BYTES, StepTimes};
 use crate::pool::part_of_cores;
 
 /// What large requests take together.
@@ -67,7 +67,7 @@ struct OfUser {
     bytes: Arc<Semaphore>,
     spare_bytes: Arc<Semaphore>,
     history: Semaphore,
-    pace: Pace,
+    steps: StepTimes,
 }
 
 impl Default for Memory {
@@ -130,7 +130,7 @@ impl Memory {
             bytes: Arc::new(Semaphore::new(USER_BYTES / UNIT_BYTES)),
             spare_bytes: Arc::new(Semaphore::new(USER_SPARE_BYTES)),
             history: Semaphore::new(1),
-            pace: Pace::default(),
+            steps: StepTimes::default(),
         });
         users.insert(name.to_owned(), new.clone());
         new
@@ -211,11 +211,11 @@ impl Share {
     /// its thread to another thread. Few such steps run at once, so that other requests find a
     /// core.
     pub async fn work<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> T {
-        self.of_user.pace.work(&self.memory.long_steps, || self.held.lock().bytes(), work).await
+        self.of_user.steps.work(&self.memory.long_steps, || self.held.lock().bytes(), work).await
     }
 
     fn works_long(&self) -> bool {
-        self.of_user.pace.works_long(self.held.lock().bytes())
+        self.of_user.steps.works_long(self.held.lock().bytes())
     }
 
     /// Makes sure that the request holds at least `bytes`.

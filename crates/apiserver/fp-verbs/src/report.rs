@@ -6,7 +6,7 @@ mod throttle;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use fp_auth::{Attributes, User, Verdict};
+use fp_auth::{Attributes, User};
 use fp_base::ClusterScope;
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
@@ -33,7 +33,7 @@ pub struct Report<'a> {
     pub attributes: Attributes<'a>,
     pub request: &'a Request,
     pub resource: Option<&'a ResourceInfo>,
-    pub verdict: Option<&'a Verdict>,
+    pub denied_because: Option<&'a str>,
     pub code: u16,
     pub error: Option<&'a Status>,
     pub queued: Duration,
@@ -91,7 +91,6 @@ impl Report<'_> {
             if logs_all { Some(0) } else { throttle::admit((&self.caller.name, self.code)) };
         let Some(n_skipped) = n_skipped else { return };
         let user = &self.attributes.user.name;
-        let denial = self.verdict.filter(|verdict| !verdict.allowed());
         macro_rules! log {
             ($level:expr) => {
                 tracing::event!(
@@ -101,12 +100,12 @@ impl Report<'_> {
                     uri = cut(self.uri),
                     user = cut(&self.caller.name),
                     impersonated = (*user != self.caller.name).then(|| cut(user)),
-                    workspace = self.cluster().map(|_| cut(self.workspace)),
+                    workspace = (!self.workspace.is_empty()).then(|| cut(self.workspace)),
                     cluster = self.cluster(),
                     latency = ?self.latency,
                     queued = (!self.queued.is_zero()).then(|| debug(self.queued)),
                     error = self.error.map(|error| cut(&error.message)),
-                    denied_because = denial.and_then(|v| v.checks.last()).map(|c| cut(&c.reason)),
+                    denied_because = self.denied_because.map(cut),
                     source_ip = self.peer.map(display),
                     user_agent = cut(&self.request.user_agent),
                     audit_id = self.id,

@@ -58,6 +58,13 @@ impl Action {
         }
     }
 
+    pub fn is_read(&self) -> bool {
+        match self {
+            Self::Resource { verb, .. } => matches!(verb, Verb::Get | Verb::List | Verb::Watch),
+            Self::Path { verb, .. } => matches!(*verb, "get" | "head" | "options"),
+        }
+    }
+
     /// The verb of a resource request.
     pub fn verb(&self) -> Option<Verb> {
         match self {
@@ -144,10 +151,6 @@ impl Verb {
             Self::Delete => "delete",
             Self::DeleteCollection => "deletecollection",
         }
-    }
-
-    pub fn is_read(self) -> bool {
-        matches!(self, Self::Get | Self::List | Self::Watch)
     }
 
     /// May span all clusters.

@@ -112,8 +112,8 @@ pub trait Resolver: Send + Sync + 'static {
     /// Turns true when open watches end because the resource is defined otherwise than by `info`.
     /// `None`: they go on.
     fn ends(&self, scope: &ClusterScope, info: &ResourceInfo) -> Option<watch::Receiver<bool>>;
-    /// Whether these are the resources of a virtual workspace. kcp's discovery differs there.
-    fn is_virtual(&self) -> bool {
+    /// Whether discovery has the form that kcp gives the APIs of a virtual workspace.
+    fn has_virtual_discovery(&self) -> bool {
         false
     }
 }

@@ -177,6 +177,11 @@ pub fn split_cluster(path: &str) -> (Option<&str>, &str) {
     (Some(cluster), below)
 }
 
+/// Whether a path concerns the whole server. It is authorized in `root`, and no workspace has it.
+pub fn is_shard_path(path: &str) -> bool {
+    matches!(path, "/metrics" | "/metrics/") || path.starts_with("/debug/pprof")
+}
+
 /// What `path` (below the cluster, from [`parse`]) names. Rules: apiserver's
 /// `endpoints/request/requestinfo.go`.
 pub fn route(path: &str) -> Route {

@@ -66,7 +66,10 @@ impl Upstream {
 
     /// Sends a request. Only the path and query of its URI are used.
     pub async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
-        let host = || self.url.host().unwrap_or_default().to_owned();
+        let host = || {
+            let port = self.url.port().map(|port| format!(":{port}")).unwrap_or_default();
+            format!("{}{port}", self.url.host().unwrap_or_default())
+        };
         let mut parts = self.url.clone().into_parts();
         parts.path_and_query = request.uri().path_and_query().cloned();
         *request.uri_mut() =

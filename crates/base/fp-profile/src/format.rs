@@ -10,8 +10,8 @@ use prost::Message;
 
 /// The function that receives the CPU profiler's signal. The kernel's trampoline comes after it.
 const SIGNAL_HANDLER: &str = "perf_signal_handler";
-/// Frames at the top of a stack that belong to the heap profiler or the allocator.
-const ALLOCATION: [&str; 5] = ["backtrace::", "fp_profile::", "__rust", "alloc::", "core::"];
+/// The entry points of the allocator. Which of them has a frame depends on inlining.
+const ALLOCATOR: [&str; 3] = ["fp_profile::heap::count", "__rust_alloc", "__rust_realloc"];
 
 /// Collects samples that have two values each.
 pub struct Builder {
@@ -42,7 +42,13 @@ impl Builder {
         let names = ids.iter().map(|&id| self.profile.strings[id as usize].trim_start_matches('<'));
         let n_own = match names.clone().position(|name| name.contains(SIGNAL_HANDLER)) {
             Some(handler) => handler + 2,
-            None => names.take_while(|name| ALLOCATION.iter().any(|a| name.starts_with(a))).count(),
+            None => {
+                let entry =
+                    names.clone().rposition(|name| ALLOCATOR.iter().any(|a| name.contains(a)));
+                let n_allocator = entry.map_or(0, |at| at + 1);
+                n_allocator
+                    + names.skip(n_allocator).take_while(|name| name.starts_with("alloc::")).count()
+            }
         };
         let locations = ids.into_iter().skip(n_own).collect();
         self.profile.samples.push(Sample { locations, values: values.into() });

@@ -26,9 +26,6 @@ const GRANTED: &str = "access granted";
 pub const NOT_LET_IN: &str =
     "the workspace does not exist, or you are not let in (verb \"access\" on \"/\")";
 
-/// Paths that concern the shard and no workspace.
-const SHARD_PATHS: [&str; 3] = ["/metrics", "/debug/pprof/heap", "/debug/pprof/profile"];
-
 const NO_ROLE: &str = "no role allows it";
 
 static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names::system::ADMIN));
@@ -110,7 +107,7 @@ impl Workspaces {
         checks: &mut Vec<Check>,
     ) -> Step {
         let mut check = |name, step: Step| {
-            checks.push(Check { name, reason: "passed".into() });
+            checks.push(Check::new(name, "passed"));
             step
         };
         if asked.deep && !cluster.is_system() {
@@ -148,7 +145,7 @@ impl Workspaces {
     }
 
     fn content(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
-        if asked.path.is_some_and(|path| SHARD_PATHS.contains(&path)) {
+        if asked.path.is_some_and(fp_base::url::is_shard_path) {
             return Ok(());
         }
         if cluster.is_system() {
@@ -240,10 +237,10 @@ impl Workspaces {
         let local = Sources { bindings: cluster, roles: &[cluster, &ADMIN] };
         for (name, sources) in [("05-bootstrap", bootstrap), ("05-local", local)] {
             if let Some(binding) = self.rbac.allowed_by(sources, cluster, asked) {
-                checks.push(Check { name, reason: binding.into() });
+                checks.push(Check::new(name, binding));
                 return Ok(());
             }
-            checks.push(Check { name, reason: NO_ROLE.into() });
+            checks.push(Check { has_no_opinion: true, ..Check::new(name, NO_ROLE) });
         }
         Err(Refusal::denied(NO_ROLE))
     }

@@ -43,7 +43,7 @@ impl Resolver for SingleResource {
         None
     }
 
-    fn is_virtual(&self) -> bool {
+    fn has_virtual_discovery(&self) -> bool {
         true
     }
 }

@@ -47,6 +47,12 @@ fn events_follow_the_policy() {
     server.admin("POST", MAPS, &named("a"));
     server.admin("PATCH", &object, &json!({"kind": "ConfigMap"}));
     server.admin("GET", MAPS, &Value::Null);
+    // A write that is reported as rejected must not have happened.
+    assert_eq!(
+        server.master("DELETE", &format!("{object}?includeObject=x"), &Value::Null).code,
+        400
+    );
+    assert_eq!(server.master("GET", &object, &Value::Null).code, 200);
     server.send("GET", &object, Some("wrong"), &[], b"");
     server.send("GET", &object, Some(&token), &[("Impersonate-User", "bob")], b"");
     server.admin("GET", &format!("{MAPS}?watch=1&timeoutSeconds=1"), &Value::Null);

@@ -44,7 +44,7 @@ pub fn rotate(log: &Path, retention: Retention, delay: Duration) -> io::Result<(
             ignore_missing(compress(&backup))
         });
         if let Err(error) = compressed.transpose().and(prune(&log, retention)) {
-            tracing::warn!(%error, "clean up rotated audit logs");
+            tracing::warn!(%error, "could not clean up rotated audit logs");
         }
     });
     Ok(())
@@ -91,8 +91,9 @@ fn expired(
     // A backup has two files while it is being compressed.
     let backups = backups.chunk_by(|a, b| a.0 == b.0).enumerate();
     let expired = backups.filter(|(n_newer, files)| {
-        (1..=*n_newer).contains(&retention.n_max)
-            || (1..=files[0].0.whole_days()).contains(&retention.days_max.into())
+        let Retention { n_max, days_max, .. } = retention;
+        (n_max > 0 && *n_newer >= n_max)
+            || (days_max > 0 && files[0].0.whole_days() >= days_max.into())
     });
     expired.flat_map(|(_, files)| files).map(|(_, file)| file.clone()).collect()
 }

@@ -63,7 +63,7 @@ impl View {
         Self {
             infos: resolver.list(scope),
             scope: scope.clone(),
-            is_virtual: resolver.is_virtual(),
+            is_virtual: resolver.has_virtual_discovery(),
         }
     }
 

@@ -185,7 +185,7 @@ async fn other_paths() {
         expect!["501 [NotImplemented] shard-level endpoint not available at workspace scope"],
     )
     .await;
-    check("GET /services/apiexport/a/b/clusters/*/api\nas: alice", expect!["501 [NotImplemented] This virtual workspace is not served by this version of Ferroplane"]).await;
+    check("GET /services/apiexport/a/b/clusters/*/api\nas: alice", expect!["501 [NotImplemented] nothing is mounted at this path: it is not in the mapping file, and not a virtual workspace that this version of Ferroplane serves"]).await;
     check(
         "GET /nosuch\nas: admin",
         expect![[r#"

@@ -3,7 +3,7 @@
 //! Every flow and every user has a budget of thread time, a token bucket kept as a single
 //! timestamp. Each step of a request (one poll of its future or its response stream) reserves the
 //! time it expects to take, sleeps until the budget covers it, and then settles the difference.
-//! Nothing is held while a request sleeps, so a client that stops reading blocks no other request.
+//! A reservation is not a lock, so a client that stops reading blocks no other request.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -29,8 +29,8 @@ const BURST: Nanos = 200 * MILLI;
 const QUIET_FOR: Nanos = 2_000 * MILLI;
 /// The work that goes with a step but is not measured: TLS, HTTP framing, system calls.
 const STEP_OVERHEAD: Nanos = 10_000;
-/// The most that one step is charged. Longer steps leave the request threads (`memory/steps.rs`).
-const STEP_MAX: Nanos = 5 * MILLI;
+/// The most that one step is charged. Steps are timed by the clock, and the machine may have stalled.
+const STEP_MAX: Nanos = 50 * MILLI;
 /// The longest delay of one step, so that cancelled requests cannot pile up debt.
 const DELAY_MAX: Nanos = 1_000 * MILLI;
 
@@ -74,10 +74,13 @@ impl Pacer {
         Self { meter, budgets: None, reserved: [None; 2], delay: None }
     }
 
-    pub(super) fn limited(meter: Meter, budgets: [Arc<Budget>; 2]) -> Self {
-        let now = since_epoch(Instant::now());
-        budgets.iter().for_each(|budget| budget.note_request(now));
-        Self { budgets: Some(budgets), ..Self::unlimited(meter) }
+    pub(super) fn limit(&mut self, budgets: [Arc<Budget>; 2]) {
+        self.budgets = Some(budgets);
+    }
+
+    /// If the flow or the user is quiet, busy ones are paced for a while.
+    pub(super) fn note_request(&self, at: Instant) {
+        self.budgets.iter().flatten().for_each(|budget| budget.note_request(since_epoch(at)));
     }
 
     pub async fn run<T>(&mut self, mut work: Pin<&mut impl Future<Output = T>>) -> T {

@@ -29,7 +29,7 @@ const TURN_WAIT: Duration = Duration::from_secs(1);
 const LONG_STEPS_EXPECTED: Duration = Duration::from_secs(10);
 
 /// How long the steps of one user's requests take.
-pub(super) struct Pace {
+pub(super) struct StepTimes {
     /// How many long steps run at once.
     long: Semaphore,
     latest: Mutex<Option<Latest>>,
@@ -51,13 +51,13 @@ enum Expected {
     Long,
 }
 
-impl Default for Pace {
+impl Default for StepTimes {
     fn default() -> Self {
         Self { long: Semaphore::new(part_of_cores(4)), latest: Mutex::default() }
     }
 }
 
-impl Pace {
+impl StepTimes {
     fn expected(&self) -> Expected {
         match &*self.latest.lock() {
             Some(latest) if latest.ended.elapsed() < LONG_STEPS_EXPECTED => match latest.is_long {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use fp_auth::Attributes;
 use fp_base::Gr;
 use fp_schema::ResourceInfo;
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, register_histogram_vec, register_int_counter_vec};
 
 use crate::request::{Media, Request, first};
@@ -52,9 +52,9 @@ static DURATION: LazyLock<HistogramVec> = LazyLock::new(|| {
     register_histogram_vec!(name, help, &LABELS[..8], BUCKETS_SECS.into()).expect("a valid metric")
 });
 
-type Named = RwLock<Vec<(Gr, Arc<str>)>>;
-static NAMED_OF_KCP: Named = RwLock::new(Vec::new());
-static NAMED_OF_TENANTS: Named = RwLock::new(Vec::new());
+type Named = Mutex<Vec<(Gr, Arc<str>)>>;
+static NAMED_OF_KCP: Named = Mutex::new(Vec::new());
+static NAMED_OF_TENANTS: Named = Mutex::new(Vec::new());
 
 pub fn count(
     asked: &Attributes<'_>,
@@ -124,10 +124,10 @@ fn has_series(asked: &Attributes<'_>, resolved: Option<&ResourceInfo>) -> bool {
         return true;
     }
     let named = if asked.group.ends_with(".kcp.io") { &NAMED_OF_KCP } else { &NAMED_OF_TENANTS };
-    if named.read().iter().any(|(gr, version)| is_asked(gr) && **version == *asked.version) {
+    let mut named = named.lock();
+    if named.iter().any(|(gr, version)| is_asked(gr) && **version == *asked.version) {
         return true;
     }
-    let mut named = named.write();
     let new = info.filter(|_| named.len() < NAMED_MAX);
     named.extend(new.map(|info| (info.gr.clone(), asked.version.into())));
     new.is_some()

@@ -62,16 +62,13 @@ impl Gates {
             }
             Err(why) => {
                 let reason = format!("{} {:?} {why}", hook.noun, hook.name);
-                Verdict {
-                    checks: vec![Check { name: "lifecycle", reason: why.into() }],
-                    ..Verdict::deny(reason)
-                }
+                Verdict { checks: vec![Check::new("lifecycle", why)], ..Verdict::deny(reason) }
             }
         }
     }
 
     async fn may_act_for(&self, hook: &Hook, user: &User) -> Verdict {
-        let (cluster, name) = hook.name.rsplit_once(':').unwrap_or_default();
+        let (cluster, name) = hook.workspace_type();
         let cluster = ClusterName::parse(cluster).ok().map(ClusterScope::One);
         let asked = Attributes {
             group: group::TENANCY,
@@ -93,7 +90,11 @@ impl Gates {
         if !hook.is_pending(&object) || is_marked_inactive(&object) {
             return Err(CLOSED.into());
         }
-        let workspace_type = match hook.name.rsplit_once(':').unwrap_or_default() {
+        // Clients need discovery, also to remove a hook whose type is gone.
+        if asked.path.is_some() {
+            return Ok(attested(hook, asked.user, cluster));
+        }
+        let workspace_type = match hook.workspace_type() {
             ("system", _) => None,
             (cluster, name) => {
                 Some((self.types)(cluster, name).ok_or("has no WorkspaceType any more")?)
@@ -108,14 +109,18 @@ impl Gates {
             })?;
             return Ok(as_creator(creator, asked.user, cluster));
         }
-        // Clients need discovery, and rules rarely list it.
-        if asked.path.is_none() && !permissions.iter().any(|rule| rules::allows(rule, asked)) {
+        if !permissions.iter().any(|rule| rules::allows(rule, asked)) {
             return Err(format!("denied by {}Permissions", hook.noun));
         }
-        let mut user = User { attested_in: Some(cluster.clone()), ..asked.user.clone() };
-        user.groups.insert(0, format!("{}{}", hook.group_prefix, hook.name));
-        Ok(user)
+        Ok(attested(hook, asked.user, cluster))
     }
+}
+
+/// The caller, marked as authorized in `cluster`.
+fn attested(hook: &Hook, caller: &User, cluster: &ClusterName) -> User {
+    let mut user = User { attested_in: Some(cluster.clone()), ..caller.clone() };
+    user.groups.insert(0, format!("{}{}", hook.group_prefix, hook.name));
+    user
 }
 
 /// The creator of a workspace, as far as `caller` may act as that user.

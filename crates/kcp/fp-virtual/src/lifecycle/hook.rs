@@ -43,6 +43,11 @@ impl Hook {
         Self { lifecycle, name: name.to_owned(), noun, verb, group_prefix, label }
     }
 
+    /// The cluster and the name of the WorkspaceType.
+    pub fn workspace_type(&self) -> (&str, &str) {
+        self.name.rsplit_once(':').unwrap_or_default()
+    }
+
     /// Whether a LogicalCluster is listed for the hook. This reads the labels, which follow the
     /// status with a short delay.
     pub fn selects(&self, entry: &Entry) -> bool {

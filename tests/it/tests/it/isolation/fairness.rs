@@ -20,7 +20,7 @@ fn hold_seat(rig: &Rig, user: &str, workspace: &str) -> Raw {
 #[test]
 fn only_the_overloaded_flow_is_rejected() {
     let rig = Rig::start_with(&[
-        "--fairness-flow-seats=8",
+        "--fairness-flow-seats=20",
         "--max-requests-inflight=5",
         "--fairness-queue-wait=100ms",
     ]);
@@ -32,7 +32,7 @@ fn only_the_overloaded_flow_is_rejected() {
     };
     let one = "api/v1/namespaces/default";
 
-    let mut held = hold(7, "alice", "root:alice");
+    let mut held = hold(19, "alice", "root:alice");
     assert_eq!(get("root:alice", one).code, 200);
     assert_eq!(get("root:alice", CONFIG_MAPS).code, 429, "a list takes several seats");
     held.extend(hold(1, "alice", "root:alice"));
@@ -51,7 +51,7 @@ fn only_the_overloaded_flow_is_rejected() {
         get("root:alice", "apis/coordination.k8s.io/v1/namespaces/default/leases/a").code,
         404
     );
-    held.extend(hold(6, "kcp-admin", "root"));
+    held.extend(hold(18, "kcp-admin", "root"));
     rig.assert_unharmed("alice took all seats");
 
     drop(held);

@@ -120,6 +120,16 @@ fn permissions_apply_while_the_workspace_waits() {
     );
     assert!(!String::from_utf8_lossy(&watch.rest()).contains("too-late"));
 
+    let replay = format!(
+        "{LOGICAL_CLUSTERS}?watch=1&resourceVersion=1&allowWatchBookmarks=1&timeoutSeconds=3"
+    );
+    let events = hooked.get("alice", "*", &replay).text();
+    let types = events.lines().filter_map(|line| line.split('"').nth(3));
+    assert_eq!(
+        types.filter(|t| *t != "MODIFIED").collect::<Vec<_>>(),
+        ["ADDED", "DELETED", "BOOKMARK"]
+    );
+
     hooked.phase = "terminating";
     assert_eq!(codes(&hooked), [403, 403]);
     let workspace = format!("root/{WORKSPACES}/w");

@@ -5,7 +5,7 @@
 //! the parent; everyone else is refused as in a cluster that they may not enter.
 
 use fp_auth::{ANONYMOUS, Attributes, Authorizer, User};
-use fp_base::url::ClusterRef;
+use fp_base::url::{ClusterRef, is_shard_path};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
 use fp_object::status::{About, Reason, Status};
 use fp_verbs::context::Authorized;
@@ -18,7 +18,7 @@ use crate::unknown;
 const NOWHERE: &str = "no-such-logical-cluster";
 
 /// What locating a request has found, and authorization has to take into account.
-pub enum Place {
+pub enum Lookup {
     Open,
     /// The cluster is marked inactive, and this path is not one of those still served.
     Inactive,
@@ -39,7 +39,7 @@ pub struct Hidden {
     child: String,
 }
 
-impl Place {
+impl Lookup {
     /// Finds the cluster of a request to the shard. `path` is what follows the cluster in the URL.
     pub fn on_shard(context: &mut RequestContext, cluster: Option<&str>, path: &str) -> Self {
         let directory = &*context.surface.directory;
@@ -47,8 +47,8 @@ impl Place {
             let hidden = Hidden::below(directory, cluster.unwrap_or_default(), answer);
             (Some(nowhere()), Self::Hidden(Box::new(hidden)))
         };
-        let place;
-        (context.cluster, place) = match ClusterRef::parse(cluster) {
+        let lookup;
+        (context.cluster, lookup) = match ClusterRef::parse(cluster) {
             Ok(ClusterRef::None) if is_shard_path(path) => {
                 (Some(ClusterScope::One(ClusterName::root())), Self::Open)
             }
@@ -57,7 +57,8 @@ impl Place {
                 (None, Self::Invalid(Status::new(501, Reason::NotImplemented, message)))
             }
             _ if path.starts_with("/services/") => {
-                (None, Self::Invalid(Status::not_implemented("This virtual workspace")))
+                let message = "nothing is mounted at this path: it is not in the mapping file, and not a virtual workspace that this version of Ferroplane serves";
+                (None, Self::Invalid(Status::new(501, Reason::NotImplemented, message)))
             }
             Ok(ClusterRef::None) => (None, Self::Open),
             Ok(ClusterRef::All) => (Some(ClusterScope::All), Self::Open),
@@ -78,7 +79,7 @@ impl Place {
                 )))
             }
         };
-        place
+        lookup
     }
 
     /// Authorizes the request, then returns the error that was held back, if the caller may see it.
@@ -89,7 +90,7 @@ impl Place {
         match (self, context.authorize().await) {
             (Self::Open, decided) => decided,
             // Health checks are open to everyone everywhere, so they must not depend on the cluster.
-            (_, Ok(authorized)) if context.is_health_check => Ok(authorized),
+            (Self::Hidden(_), Ok(authorized)) if context.is_health_check => Ok(authorized),
             (Self::Inactive, Ok(_)) => {
                 let cluster = context.cluster.as_ref().and_then(ClusterScope::one);
                 let name = cluster.map_or("", ClusterName::as_str);
@@ -106,11 +107,6 @@ impl Place {
             (Self::Inactive, Err(denied)) => Err(denied),
         }
     }
-}
-
-/// Whether a path concerns the whole server. It is authorized in `root`, and no workspace has it.
-pub fn is_shard_path(path: &str) -> bool {
-    matches!(path, "/metrics" | "/metrics/") || path.starts_with("/debug/pprof")
 }
 
 /// See kcp's `pkg/server/filters/inactivelogicalcluster.go`.
