@@ -108,7 +108,6 @@ fn sink_config(given: &Given<'_>, backend: &str) -> Result<sink::Config, Error> 
         return Err(Error::value(&flag("version"), other, format!("is not {API_VERSION}")));
     }
     let truncates = given.bool(&flag("truncate-enabled"), false)?;
-    let limit = |suffix| if truncates { given.parsed(&flag(suffix)) } else { Ok(usize::MAX) };
     Ok(sink::Config {
         mode: match given.or_default(&flag("mode")) {
             "blocking" => Mode::Blocking,
@@ -122,8 +121,12 @@ fn sink_config(given: &Given<'_>, backend: &str) -> Result<sink::Config, Error> 
                 ));
             }
         },
-        event_bytes_max: limit("truncate-max-event-size")?,
-        batch_bytes_max: limit("truncate-max-batch-size")?,
+        event_bytes_max: if truncates {
+            given.parsed(&flag("truncate-max-event-size"))?
+        } else {
+            usize::MAX
+        },
+        batch_bytes_max: given.parsed(&flag("truncate-max-batch-size"))?,
     })
 }
 

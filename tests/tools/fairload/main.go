@@ -2,6 +2,9 @@
 // that sends requests as fast as it can. It starts its own server on 127.0.0.1.
 //
 // Usage: fairload [flags] <ferroplane> [flags of start]
+//
+// With -compare, it compares the CPU use of builds or flags instead:
+// fairload -compare old "new --some-flag"
 package main
 
 import (
@@ -27,19 +30,24 @@ var (
 	duration    = flag.Duration("duration", 20*time.Second, "how long each measurement takes")
 	concurrency = flag.Int("concurrency", 256, "concurrent requests of the busy tenant")
 	floods      = flag.String("floods", "get,list,create", "what the busy tenant sends")
-	server      = flag.String("flood-server", "", "internal: be the busy tenant of this server")
+	compareCPU  = flag.Bool("compare", false, "compare the CPU time per request of several servers")
+	floodURL    = flag.String("flood-server", "", "internal: be the busy tenant of this server")
 	configMap   = `{"metadata":{%s},"data":{"k":"` + strings.Repeat("x", 400) + `"}}`
 )
 
 // A tenant's name is also its token and the name of its workspace.
 type tenant struct {
-	name   string
-	client *http.Client
+	url, name string
+	client    *http.Client
 }
 
 func main() {
 	flag.Parse()
-	if *server != "" {
+	if *compareCPU {
+		compare(flag.Args())
+		return
+	}
+	if *floodURL != "" {
 		flood()
 		return
 	}
@@ -47,17 +55,18 @@ func main() {
 	for n := range nQuiet {
 		names = append(names, fmt.Sprint("quiet", n))
 	}
-	defer startServer(names)()
+	s := startServer(flag.Args(), names)
+	defer s.stop()
 	var tenants []tenant
 	for _, name := range names {
-		tenants = append(tenants, onboard(name))
+		tenants = append(tenants, onboard(s.url, name))
 	}
 	for range nObjects {
 		tenants[0].do("create")
 	}
 	measure("idle", tenants[1:])
 	for kind := range strings.SplitSeq(*floods, ",") {
-		busy := exec.Command("nice", os.Args[0], "-flood-server", *server, "-floods", kind,
+		busy := exec.Command("nice", os.Args[0], "-flood-server", s.url, "-floods", kind,
 			"-concurrency", fmt.Sprint(*concurrency), "-duration", (*duration + time.Second).String())
 		busy.Stdout, busy.Stderr = os.Stdout, os.Stderr
 		check(busy.Start())
@@ -67,7 +76,18 @@ func main() {
 	}
 }
 
-func startServer(users []string) (stop func()) {
+type server struct {
+	cmd      *exec.Cmd
+	url, dir string
+}
+
+func (s *server) stop() {
+	s.cmd.Process.Kill()
+	s.cmd.Wait()
+	os.RemoveAll(s.dir)
+}
+
+func startServer(command, users []string) *server {
 	dir, err := os.MkdirTemp("", "fairload")
 	check(err)
 	tokens := "admin,admin,admin,system:kcp:admin\n"
@@ -75,26 +95,25 @@ func startServer(users []string) (stop func()) {
 		tokens += fmt.Sprintf("%s,%[1]s,%[1]s\n", user)
 	}
 	check(os.WriteFile(dir+"/tokens", []byte(tokens), 0o600))
-	cmd := exec.Command(flag.Arg(0), append([]string{"start", "--root-directory=" + dir + "/root",
+	cmd := exec.Command(command[0], append([]string{"start", "--root-directory=" + dir + "/root",
 		"--token-auth-file=" + dir + "/tokens", "--bind-address=127.0.0.1", "--secure-port=0",
-		"--experimental-bind-free-port"}, flag.Args()[1:]...)...)
+		"--experimental-bind-free-port"}, command[1:]...)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()
 	check(err)
 	check(cmd.Start())
 	port, err := bufio.NewReader(out).ReadString('\n')
 	check(err)
-	*server = "https://127.0.0.1:" + strings.TrimSpace(port)
-	return func() { cmd.Process.Kill(); cmd.Wait(); os.RemoveAll(dir) }
+	return &server{cmd, "https://127.0.0.1:" + strings.TrimSpace(port), dir}
 }
 
-func connect(name string) tenant {
+func connect(url, name string) tenant {
 	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}
-	return tenant{name, &http.Client{Transport: transport, Timeout: time.Minute}}
+	return tenant{url, name, &http.Client{Transport: transport, Timeout: time.Minute}}
 }
 
-func onboard(name string) tenant {
-	admin, t := connect("admin"), connect(name)
+func onboard(url, name string) tenant {
+	admin, t := connect(url, "admin"), connect(url, name)
 	admin.create("root/apis/tenancy.kcp.io/v1alpha1/workspaces",
 		`{"apiVersion":"tenancy.kcp.io/v1alpha1","kind":"Workspace","metadata":{"name":"`+name+`"}}`)
 	admin.create("root:"+name+"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
@@ -129,15 +148,20 @@ func (t tenant) do(kind string) int {
 	panic("unknown request " + kind)
 }
 
-func (t tenant) send(method, path, body string) int {
-	request, err := http.NewRequest(method, *server+"/clusters/"+path, strings.NewReader(body))
+func (t tenant) open(method, path, body string) *http.Response {
+	request, err := http.NewRequest(method, t.url+"/clusters/"+path, strings.NewReader(body))
 	check(err)
 	request.Header.Set("Authorization", "Bearer "+t.name)
 	request.Header.Set("Content-Type", "application/json")
 	response, err := t.client.Do(request)
 	check(err)
+	return response
+}
+
+func (t tenant) send(method, path, body string) int {
+	response := t.open(method, path, body)
 	defer response.Body.Close()
-	_, err = io.Copy(io.Discard, response.Body)
+	_, err := io.Copy(io.Discard, response.Body)
 	check(err)
 	return response.StatusCode
 }
@@ -182,7 +206,7 @@ func flood() {
 	var t tenant
 	for n := range *concurrency {
 		if n%32 == 0 {
-			t = connect("busy")
+			t = connect(*floodURL, "busy")
 			t.do("get")
 		}
 		t := t

@@ -5,7 +5,11 @@ use fp_auth::{Attributes, User};
 use time::OffsetDateTime;
 
 /// Longer strings are cut off. Clients control many of them.
-const STRING_BYTES_MAX: usize = 8 << 10;
+const STRING_BYTES_MAX: usize = 4 << 10;
+/// The same for the parts of an object reference.
+const NAME_BYTES_MAX: usize = 320;
+/// The groups and extras of a user are left out from this size on.
+const USER_BYTES_MAX: usize = 16 << 10;
 
 pub struct Json<'a>(pub &'a mut Vec<u8>);
 
@@ -67,6 +71,9 @@ impl Json<'_> {
 
     pub fn user(&mut self, user: &User) -> &mut Self {
         self.raw("{").member("username", &user.name).member("uid", &user.uid);
+        if user.attribute_bytes() > USER_BYTES_MAX {
+            return self.key("groups").raw(r#"["...TRUNCATED"]}"#);
+        }
         if !user.groups.is_empty() {
             self.key("groups").value(&user.groups);
         }
@@ -77,14 +84,18 @@ impl Json<'_> {
     }
 
     pub fn object_ref(&mut self, request: &Attributes<'_>) -> &mut Self {
-        self.raw("{")
-            .member("resource", request.resource)
-            .member("namespace", request.namespace)
-            .member("name", request.name)
-            .member("apiGroup", request.group)
-            .member("apiVersion", request.version)
-            .member("subresource", request.subresource)
-            .raw("}")
+        self.raw("{");
+        for (key, value) in [
+            ("resource", request.resource),
+            ("namespace", request.namespace),
+            ("name", request.name),
+            ("apiGroup", request.group),
+            ("apiVersion", request.version),
+            ("subresource", request.subresource),
+        ] {
+            self.member(key, &value[..value.floor_char_boundary(NAME_BYTES_MAX)]);
+        }
+        self.raw("}")
     }
 }
 

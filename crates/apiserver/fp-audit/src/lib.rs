@@ -13,5 +13,5 @@ pub mod sink;
 pub mod webhook;
 
 pub use policy::{Level, Policy, Stage};
-pub use record::{Auditor, Origin, Receipt, Record};
+pub use record::{Auditor, OBJECT_BYTES_MAX, Origin, Receipt, Record};
 pub use sink::{Backend, Sink};

@@ -5,8 +5,8 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use fp_auth::{Attributes, Decision, User, Verdict};
-use fp_object::Value;
 use fp_object::status::Status;
+use fp_object::{Value, json};
 use prometheus::{IntCounter, register_int_counter};
 use time::OffsetDateTime;
 
@@ -14,6 +14,9 @@ use crate::encode::Json;
 use crate::policy::{Detail, Level, Policy, Stage};
 use crate::sink::{Sink, Ticket};
 
+/// Larger objects are left out of their events, and so are deeper ones, at which tools like jq stop.
+pub const OBJECT_BYTES_MAX: usize = 2 << 20;
+const OBJECT_DEPTH_MAX: usize = 100;
 const TRUNCATED: &str = r#","audit.k8s.io/truncated":"true""#;
 
 static EVENTS: LazyLock<IntCounter> = LazyLock::new(|| {
@@ -47,6 +50,8 @@ pub struct Record {
     annotations: Vec<u8>,
     has_response_object: bool,
     is_truncated: bool,
+    /// Anyone can cause such events at any rate, so a sink under pressure drops them first.
+    is_expendable: bool,
 }
 
 /// Lets a request wait for the blocking backends. If it is dropped, they write the event shortly.
@@ -80,6 +85,7 @@ impl Auditor {
             annotations: Vec::with_capacity(1024),
             has_response_object: false,
             is_truncated: false,
+            is_expendable: matches!(&*request.user.name, "" | fp_auth::ANONYMOUS),
         })
     }
 
@@ -144,6 +150,7 @@ impl Record {
 
     /// Records the response code, and the error if the request failed.
     pub fn set_status(&mut self, code: u16, error: Option<&Status>) {
+        self.is_expendable |= code == 429;
         let mut json = Json(&mut self.members);
         json.key("responseStatus").raw("{\"metadata\":{}");
         if let Some(error) = error {
@@ -185,7 +192,13 @@ impl Record {
             }
             .raw("}\n");
         };
-        Receipt(self.auditor.sinks.iter().filter_map(|sink| sink.submit(encode)).collect())
+        Receipt(
+            self.auditor
+                .sinks
+                .iter()
+                .filter_map(|sink| sink.submit(self.is_expendable, encode))
+                .collect(),
+        )
     }
 
     fn add_object(&mut self, key: &'static str, mut object: Value) {
@@ -194,17 +207,21 @@ impl Record {
             items.into_iter().flatten().for_each(drop_managed_fields);
             drop_managed_fields(&mut object);
         }
-        Json(&mut self.objects).key(key).raw(fp_object::json::to_vec(&object));
+        if json::depth(&object) > OBJECT_DEPTH_MAX || json::length(&object) > OBJECT_BYTES_MAX {
+            return self.set_truncated();
+        }
+        Json(&mut self.objects).key(key).raw(json::to_vec(&object));
     }
 }
 
 impl Receipt {
-    /// Waits for all blocking backends. Returns false if one in strict mode has failed or is late.
+    /// Waits for all blocking backends. Returns false if one has a full buffer, or is in strict
+    /// mode and has failed or is late.
     pub async fn wait(self, patience: Duration) -> bool {
         let mut may_proceed = true;
         for ticket in self.0 {
             may_proceed &= tokio::time::timeout(patience, ticket.wait()).await == Ok(true)
-                || !ticket.is_strict();
+                || !ticket.is_required;
         }
         may_proceed
     }

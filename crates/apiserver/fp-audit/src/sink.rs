@@ -15,6 +15,8 @@ use tracing::error;
 
 /// Above this, the buffer takes events only without their objects. At twice as much it is full.
 const BUFFER_BYTES: usize = 64 << 20;
+/// Expendable events are dropped once this fraction of the buffer is in use.
+const EXPENDABLE_FACTOR: usize = 4;
 /// The capacity that an emptied buffer keeps.
 const BUFFER_BYTES_KEPT: usize = 256 << 10;
 /// How long a blocking sink may hold an event that no request waits for.
@@ -74,6 +76,8 @@ pub struct Sink {
 
 /// Refers to the write that will contain an event.
 pub(crate) struct Ticket {
+    /// The request must not continue without the event.
+    pub(crate) is_required: bool,
     shared: Arc<Shared>,
     is_written: Arc<SetOnce<bool>>,
 }
@@ -116,14 +120,21 @@ impl Sink {
 
     /// Buffers the event that `encode` appends, with or without its objects. Returns a ticket in
     /// the blocking modes.
-    pub(crate) fn submit(&self, encode: impl Fn(&mut Vec<u8>, bool)) -> Option<Ticket> {
+    pub(crate) fn submit(
+        &self,
+        is_expendable: bool,
+        encode: impl Fn(&mut Vec<u8>, bool),
+    ) -> Option<Ticket> {
         let (shared, batching) = (&self.shared, self.shared.batching());
         let blocks = !matches!(shared.config.mode, Mode::Batch(_));
         let buffer = &mut *shared.buffer.lock();
         let start = buffer.lines.len();
-        if buffer.ends.len() >= batching.buffer_size || start >= 2 * BUFFER_BYTES {
+        let factor = if is_expendable { EXPENDABLE_FACTOR } else { 1 };
+        if factor * buffer.ends.len() >= batching.buffer_size || factor * start >= 2 * BUFFER_BYTES
+        {
             shared.report_lost(1, &"the buffer is full");
-            return blocks.then(|| self.ticket(Arc::new(false.into())));
+            return blocks
+                .then(|| Ticket { is_required: true, ..self.ticket(Arc::new(false.into())) });
         }
         encode(&mut buffer.lines, start < BUFFER_BYTES);
         if buffer.lines.len() - start > shared.config.event_bytes_max {
@@ -144,7 +155,7 @@ impl Sink {
     }
 
     fn ticket(&self, is_written: Arc<SetOnce<bool>>) -> Ticket {
-        Ticket { shared: self.shared.clone(), is_written }
+        Ticket { is_required: self.is_strict(), shared: self.shared.clone(), is_written }
     }
 }
 
@@ -161,10 +172,6 @@ impl Ticket {
             self.shared.changed.notify_one();
         }
         *self.is_written.wait().await
-    }
-
-    pub(crate) fn is_strict(&self) -> bool {
-        matches!(self.shared.config.mode, Mode::BlockingStrict)
     }
 }
 
@@ -280,7 +287,9 @@ mod tests {
         let config = Config { mode, event_bytes_max: 4, batch_bytes_max: 5 };
         let sink = Sink::start("test", config, Box::new(Recorder(Instant::now(), batches.clone())));
         for event in events.split(' ') {
-            sink.submit(|out, is_whole| out.extend(if is_whole { event } else { "-" }.bytes()));
+            sink.submit(event == "x", |out, is_whole| {
+                out.extend(if is_whole { event } else { "-" }.bytes())
+            });
         }
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(batches.lock().join(" "), want);
@@ -290,6 +299,7 @@ mod tests {
     async fn batches_follow_their_limits() {
         check("a", "30s:a").await;
         check("a b c d e dropped", "0s:ab 0s:cd 1s:e").await;
+        check("a x x b", "0s:ax 0s:b").await;
         check("aaa bbb", "0s:aaa 0s:bbb").await;
         check("a toolong", "0s:a-").await;
     }

@@ -36,6 +36,10 @@ impl Backend for Webhook {
             let posted = tokio::time::timeout(TIMEOUT, (self.post)(list.clone())).await;
             let (error, is_temporary) = match posted.unwrap_or_else(|late| Err(late.into())) {
                 Ok(200..300) => return Ok(()),
+                // One tenant's large events must not take the others in the batch with them.
+                Ok(413) if let Some((first, second)) = halves(lines) => {
+                    return self.write(first).await.and(self.write(second).await);
+                }
                 Ok(code) => (
                     io::Error::other(format!("the webhook returned {code}")),
                     matches!(code, 429 | 500..),
@@ -51,4 +55,10 @@ impl Backend for Webhook {
             tokio::time::sleep(backoff).await;
         }
     }
+}
+
+/// Splits two or more lines near the middle.
+fn halves(lines: &[u8]) -> Option<(&[u8], &[u8])> {
+    let ends = (1..lines.len()).filter(|&at| lines[at - 1] == b'\n');
+    ends.min_by_key(|at| at.abs_diff(lines.len() / 2)).map(|at| lines.split_at(at))
 }

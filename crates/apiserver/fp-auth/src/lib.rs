@@ -51,6 +51,12 @@ impl User {
         self.groups.iter().any(|g| g == group)
     }
 
+    /// The length of the groups and extras, which an impersonating caller chooses.
+    pub fn attribute_bytes(&self) -> usize {
+        let extras = self.extra.keys().chain(self.extra.values().flatten());
+        self.groups.iter().chain(extras).map(String::len).sum()
+    }
+
     /// `system:masters`: may do everything.
     pub fn is_master(&self) -> bool {
         self.in_group("system:masters")

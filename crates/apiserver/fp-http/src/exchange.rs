@@ -60,7 +60,8 @@ impl Exchange {
             if exchange.context.meter.total() >= CHARGE_EVERY {
                 exchange.context.charge(0);
             }
-            exchange.pacer.poll(cx, |cx| frames.as_mut().poll_next(cx))
+            std::task::ready!(exchange.pacer.poll_ready(cx));
+            exchange.pacer.poll_measured(|| frames.as_mut().poll_next(cx))
         }))
     }
 }

@@ -12,7 +12,7 @@ use fp_auth::{User, Verdict};
 use fp_net::Upstream;
 use fp_object::status::{Reason, Status};
 use fp_verbs::memory::Share;
-use fp_verbs::request::Verb;
+use fp_verbs::request::flag;
 use fp_verbs::surface::Gate;
 use fp_verbs::{RequestContext, Surface};
 use futures_util::{StreamExt, TryStreamExt};
@@ -43,12 +43,13 @@ const HOP_BY_HOP: [&str; 8] = [
     "upgrade",
 ];
 /// Prefixes of request headers that are dropped or set again.
-const REPLACED: [&str; 10] = [
+const REPLACED: [&str; 11] = [
+    "forwarded",
     "authorization",
     "impersonate-",
     "x-remote-",
     "x-kcp-internal-",
-    "x-forwarded-for",
+    "x-forwarded-",
     "x-real-ip",
     "audit-id",
     "host",
@@ -82,6 +83,10 @@ impl External {
         if head.headers.contains_key(UPGRADE) {
             return Err(Status::not_implemented("A protocol upgrade to an external backend"));
         }
+        // Some servers read `..;` as `..`.
+        if context.attributes().path.is_some_and(|path| path.contains("/..;")) {
+            return Err(Status::bad_request("the request target has a dot segment"));
+        }
         let body = body::read(body, share).await?;
         let request = self.request(context, head, body).map_err(|error| {
             Status::bad_request(format!("the request cannot be forwarded: {error}"))
@@ -95,7 +100,7 @@ impl External {
             let _until_the_end = &connection;
             Status::internal(error)
         });
-        let body = if context.action.verb() == Some(Verb::Watch) {
+        let body = if flag(&context.request.query, "watch") == Some(true) {
             let mut leaving = drain.of_watch(head);
             Body::stream(frames.take_until(async move { leaving.due().await }))
         } else {

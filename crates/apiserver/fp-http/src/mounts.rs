@@ -71,16 +71,14 @@ impl Mounts {
         let (mount, key, below_mount) = self.find(&path);
         let (cluster, below_cluster) = url::split_cluster(below_mount);
         context.workspace = cluster.unwrap_or_default().to_owned();
-        context.action = match (url::route(below_cluster), resource::method(&head.method)) {
-            (Route::Resource(path), Some(method)) => {
+        let verb = exchange::path_verb(&head.method);
+        context.action = match (mount, url::route(below_cluster), resource::method(&head.method)) {
+            // We cannot know what a URL means to a backend, so the audit policy sees the whole path.
+            (Some(Mount::External(_)), ..) => Action::Path { verb, path: path.to_string() },
+            (_, Route::Resource(path), Some(method)) => {
                 Action::of_resource(method, path, &context.request.query)
             }
-            _ => {
-                let is_served_here =
-                    matches!((mount, cluster), (None, _) | (Some(Mount::Virtual(_)), Some(_)));
-                let path = if is_served_here { below_cluster } else { &path };
-                Action::Path { verb: exchange::path_verb(&head.method), path: path.to_owned() }
-            }
+            _ => Action::Path { verb, path: cluster.map_or(&*path, |_| below_cluster).to_owned() },
         };
         let lookup = match mount {
             None => {

@@ -11,7 +11,7 @@ use fp_verbs::context::Stage;
 use fp_verbs::fairness::Seats;
 use fp_verbs::fairness::pacing::Pacer;
 use fp_verbs::memory::Share;
-use fp_verbs::request::Verb;
+use fp_verbs::request::{Verb, flag};
 use futures_util::FutureExt;
 use http::header::{ACCEPT, EXPECT};
 use http::request::Parts;
@@ -92,8 +92,8 @@ impl Server {
                     }
                 }
             });
-            // Long steps leave the request threads, and busy flows are slowed down.
-            share.work(pin!(pacer.run(handler))).instrument(span).await
+            // Long steps leave the request threads, and the flow pays for the time.
+            share.work(pin!(pacer.measure(handler))).instrument(span).await
         });
         tokio::time::timeout(deadline, filters).await.map_err(|_| deadline::timed_out())?
     }
@@ -118,7 +118,7 @@ impl Server {
             checks.await?
         } else {
             let (_seats, share) = self.enqueue(context, pacer, 0).await?;
-            share.work(pin!(pacer.run(checks))).await?
+            share.work(pin!(pacer.measure(checks))).await?
         };
         Ok(())
     }
@@ -161,7 +161,11 @@ impl Server {
         outcome: Option<Result<Response<Body>, Status>>,
     ) -> Response<Body> {
         let context = &mut exchange.context;
-        let is_watch = context.action.verb() == Some(Verb::Watch);
+        // A request to an external backend has no verb.
+        let is_watch = context.action.verb().map_or_else(
+            || flag(&context.request.query, "watch") == Some(true),
+            |verb| verb == Verb::Watch,
+        );
         let stage = match &outcome {
             None => Stage::Panic,
             Some(Ok(response)) if is_watch && response.status().is_success() => {

@@ -13,7 +13,7 @@ use http::request::Parts;
 
 use crate::body::Body;
 
-/// What a header takes in memory besides its text.
+/// What a header or a query parameter takes in memory besides its text.
 const HEADER_OVERHEAD_BYTES: usize = 128;
 
 #[derive(Clone)]
@@ -35,6 +35,8 @@ pub fn cover_head(memory: &Memory, peer: &Peer, head: &Parts) -> Result<Option<S
     let headers =
         headers.map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES);
     let bytes = headers.sum::<usize>() + head.uri.path_and_query().map_or(0, |t| t.as_str().len());
+    let n_parameters = head.uri.query().map_or(0, |query| query.split('&').count());
+    let bytes = bytes + n_parameters * HEADER_OVERHEAD_BYTES;
     let is_long = bytes > fp_net::limits::LONG_HEAD_BYTES;
     is_long.then(|| take(memory, peer, bytes).ok_or_else(memory::full)).transpose()
 }

@@ -14,9 +14,6 @@ use crate::request::{Media, Request, Verb};
 use crate::response::Response;
 use crate::view::{Content, View};
 
-/// A larger list is left out of its event, which is then marked as truncated.
-const LIST_BYTES_MAX: usize = 2 << 20;
-
 pub fn record_request(context: &mut RequestContext, info: &ResourceInfo) {
     if context.audit_at(Level::Request).is_some()
         && let Some(object) = decode(&context.request, context.action.verb(), info)
@@ -85,7 +82,7 @@ fn to_value(view: &View) -> Value {
 }
 
 async fn list_to_value(list: &List, share: &Share) -> Option<Value> {
-    share.cover(OBJECT_FACTOR * list.items.bytes_within(LIST_BYTES_MAX)?).await.ok()?;
+    share.cover(OBJECT_FACTOR * list.items.bytes_within(fp_audit::OBJECT_BYTES_MAX)?).await.ok()?;
     let (views, _) = list.items.clone().next(usize::MAX).await.ok()?.unwrap_or_default();
     let mut value = serde_json::json!({
         "kind": &*list.info.list_kind,

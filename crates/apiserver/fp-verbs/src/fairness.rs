@@ -12,11 +12,13 @@ mod metrics;
 pub mod pacing;
 
 use std::collections::HashMap;
+use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fp_object::status::Status;
+use futures_util::future::select_all;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -29,7 +31,7 @@ pub const SEATS: usize = 600;
 pub const FLOW_SEATS: usize = 100;
 pub const FLOW_QUEUE: usize = 1_000;
 pub const QUEUE_WAIT: Duration = Duration::from_secs(10);
-pub const FLOW_CPU_PERCENT: usize = 15;
+pub const FLOW_CPU_PERCENT: usize = 10;
 pub const ADMIN_SEATS: usize = 20;
 
 /// A user's limits are this many times those of a flow.
@@ -65,7 +67,7 @@ pub struct Fairness {
 
 /// What a request holds while it is in progress.
 pub struct Seats {
-    _permits: [Option<OwnedSemaphorePermit>; 3],
+    _permits: [OwnedSemaphorePermit; 3],
     _accounts: [Arc<Account>; 2],
 }
 
@@ -79,6 +81,8 @@ struct Accounts {
 
 struct Account {
     seats: Arc<Semaphore>,
+    /// Seats that a user takes in place of the server's.
+    guaranteed: Arc<Semaphore>,
     queue: Semaphore,
     budget: Arc<Budget>,
 }
@@ -116,7 +120,7 @@ impl Fairness {
         }
     }
 
-    /// Waits for the request's seats, and gives its pacer the budgets of the flow and the user.
+    /// Waits for the request's seats, and until the budgets of its flow and its user cover it.
     ///
     /// # Errors
     /// 429 if the queue is full or the request has waited too long.
@@ -135,50 +139,55 @@ impl Fairness {
         let (flow, user) = (self.flows.get(flow_key), self.users.get(user_key));
         let width =
             width(context, body_bytes).min(self.limits.flow_seats).min(self.limits.seats) as u32;
-        let is_admin = ADMIN_GROUPS.iter().any(|group| context.payer().in_group(group));
-
-        let queues = [&flow.queue, &user.queue];
-        let of_flow = self.take(&flow.seats, width, queues, context).await?;
-        let of_user = self.take(&user.seats, width, queues, context).await?;
-        let of_server = if self.users.seats - user.seats.available_permits() <= GUARANTEED_SEATS {
-            None
-        } else if is_admin
-            && let Ok(reserved) = self.admin_seats.clone().try_acquire_many_owned(width)
-        {
-            Some(reserved)
-        } else {
-            Some(self.take(&self.seats, width, queues, context).await?)
-        };
+        // Any tenant can send these two kinds on top of its own requests.
+        let is_side_account =
+            is_lease(&context.action) || context.caller.name == fp_auth::ANONYMOUS;
         pacer.limit([flow.budget.clone(), user.budget.clone()]);
-        // Lease renewals, metric scrapes and anonymous requests are no reason to slow anyone down.
-        if context.action.verb().is_some()
-            && !is_lease(&context.action)
-            && context.caller.name != fp_auth::ANONYMOUS
-        {
+        // They, and metric scrapes, are no reason to slow anyone down.
+        if !is_side_account && context.action.verb().is_some() {
             pacer.note_request(context.received);
         }
-        Ok(Seats { _permits: [Some(of_flow), Some(of_user), of_server], _accounts: [flow, user] })
+
+        let queues = [&flow.queue, &user.queue];
+        let of_flow = self.take(&[&flow.seats], width, queues, context).await?;
+        // A paced request waits here, where it only holds seats of its own flow.
+        poll_fn(|cx| pacer.poll_ready(cx)).await;
+        let of_user = self.take(&[&user.seats], width, queues, context).await?;
+        let pools: &[_] = if is_side_account {
+            &[&user.guaranteed]
+        } else if ADMIN_GROUPS.iter().any(|group| context.payer().in_group(group)) {
+            &[&user.guaranteed, &self.seats, &self.admin_seats]
+        } else {
+            &[&user.guaranteed, &self.seats]
+        };
+        let of_server = self.take(pools, width, queues, context).await?;
+        Ok(Seats { _permits: [of_flow, of_user, of_server], _accounts: [flow, user] })
     }
 
-    /// Takes seats. While it waits for them, the request has a place in both `queues`.
+    /// Takes seats from the first pool that has them. While it waits, the request has a place in both
+    /// `queues`.
     async fn take(
         &self,
-        seats: &Arc<Semaphore>,
+        pools: &[&Arc<Semaphore>],
         width: u32,
         queues: [&Semaphore; 2],
         context: &mut RequestContext,
     ) -> Result<OwnedSemaphorePermit, Status> {
-        if let Ok(free) = seats.clone().try_acquire_many_owned(width) {
-            return Ok(free);
+        for &pool in pools {
+            if let Ok(free) = pool.clone().try_acquire_many_owned(width) {
+                return Ok(free);
+            }
         }
         let [Ok(_in_flow), Ok(_in_user)] = queues.map(Semaphore::try_acquire) else {
             return Err(rejected(metrics::QUEUE_FULL));
         };
         let (began, _waiting) = (Instant::now(), metrics::Waiting::begin());
         let patience = self.limits.queue_wait.saturating_sub(context.queued);
-        let taken = tokio::time::timeout(patience, seats.clone().acquire_many_owned(width)).await;
+        let first =
+            select_all(pools.iter().map(|&pool| Box::pin(pool.clone().acquire_many_owned(width))));
+        let taken = tokio::time::timeout(patience, first).await;
         context.queued += began.elapsed();
-        taken.ok().and_then(Result::ok).ok_or_else(|| rejected(metrics::TIMED_OUT))
+        taken.ok().and_then(|(seats, ..)| seats.ok()).ok_or_else(|| rejected(metrics::TIMED_OUT))
     }
 }
 
@@ -198,6 +207,7 @@ impl Accounts {
         }
         let account = Arc::new(Account {
             seats: Arc::new(Semaphore::new(self.seats)),
+            guaranteed: Arc::new(Semaphore::new(GUARANTEED_SEATS)),
             queue: Semaphore::new(self.queue),
             budget: Budget::new(key, self.rate.clone()),
         });

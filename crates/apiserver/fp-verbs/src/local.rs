@@ -354,7 +354,7 @@ async fn run<T>(
     returned: fn(&T) -> Option<&Object>,
 ) -> Result<T, Status> {
     let mut pacer = Pacer::unlimited(context.meter.clone());
-    let result = pacer.run(work).instrument(context.span.clone()).await;
+    let result = pacer.measure(work).instrument(context.span.clone()).await;
     if let Some(record) = context.audit_at(Level::RequestResponse)
         && let Some(object) = result.as_ref().ok().and_then(returned)
     {

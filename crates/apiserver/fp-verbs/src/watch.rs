@@ -39,8 +39,12 @@ const TIMEOUT_LEAST: Duration = Duration::from_secs(1800);
 pub async fn watch(target: Target<'_>, query: &Query) -> Result<Response, Status> {
     let options = ListOptions::parse(query, true)?;
     let selector_bytes = SELECTOR_FACTOR * (options.labels.len() + options.fields.len());
+    // The request context and its audit record live as long as the watch.
+    let user = target.user;
+    let context_bytes =
+        2 * (user.name.len() + user.uid.len() + user.attribute_bytes() + target.namespace.len());
     let lasting = match target.share {
-        Some(share) => Some(share.of_watch(selector_bytes).await?),
+        Some(share) => Some(share.of_watch(selector_bytes + context_bytes).await?),
         None => None,
     };
     let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;

@@ -209,8 +209,10 @@ impl Workspaces {
             self.allowed(&export.cluster, cluster, &Attributes { user: &user, ..asked.clone() })
         };
         // Tenants may impersonate anyone in their own workspace, which must not lift the policy.
-        let tenant = asked.user.impersonator.as_deref().filter(|by| !by.in_group(groups::ADMIN));
-        if allows(asked.user) && tenant.is_none_or(allows) {
+        let callers = std::iter::successors(asked.user.impersonator.as_deref(), |by| {
+            by.impersonator.as_deref()
+        });
+        if allows(asked.user) && callers.filter(|by| !by.in_group(groups::ADMIN)).all(allows) {
             return Ok(());
         }
         Err(Refusal::denied(format!("maximal permission policy of export {home}:{name}")))

@@ -83,7 +83,11 @@ fn logical_clusters(shard: &Surface, hook: Arc<Hook>, scope: &ClusterScope) -> S
         None,
         false,
     ) {
-        Resolved::Found(info) => Some(Arc::new(ResourceInfo { verbs, ..(*info).clone() })),
+        Resolved::Found(info) => {
+            // OpenAPI documents are cached by this hash, and they depend on the verbs.
+            let content_hash = info.content_hash.wrapping_add(verbs.len() as u64);
+            Some(Arc::new(ResourceInfo { verbs, content_hash, ..(*info).clone() }))
+        }
         Resolved::Unknown | Resolved::Unavailable(_) => None,
     };
     // The table of trusted metadata reserves all conditions. `OwnStatus` takes its place, and is

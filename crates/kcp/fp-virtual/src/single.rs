@@ -35,8 +35,7 @@ impl Resolver for SingleResource {
     }
 
     fn fingerprint(&self, _: &ClusterScope) -> u64 {
-        // Inverted, because the shard's documents for the same cluster share the cache.
-        !self.0.as_ref().map_or(0, |info| info.content_hash)
+        self.0.as_ref().map_or(0, |info| info.content_hash)
     }
 
     fn ends(&self, _: &ClusterScope, _: &ResourceInfo) -> Option<watch::Receiver<bool>> {

@@ -149,7 +149,7 @@ fn only_strict_mode_rejects_a_write_that_cannot_be_recorded() {
 #[test]
 fn the_webhook_gets_batches_with_retries_and_the_rest_at_shutdown() {
     let files = Files::default();
-    let webhook = Receiver::start(&files, &[503]).unwrap();
+    let webhook = Receiver::start(&files, &[503, 413]).unwrap();
     let kubeconfig = json!({
         "current-context": "a",
         "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
@@ -173,7 +173,7 @@ fn the_webhook_gets_batches_with_retries_and_the_rest_at_shutdown() {
     for name in ["a", "b", "c"] {
         server.admin("POST", MAPS, &named(name));
     }
-    assert_eq!([batch(), batch()], ["ab", "ab"]);
+    assert_eq!([batch(), batch(), batch(), batch()], ["ab", "ab", "a", "b"]);
     server.stop();
     assert_eq!(batch(), "c");
 }

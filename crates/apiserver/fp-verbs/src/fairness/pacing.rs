@@ -1,9 +1,11 @@
 //! Slows down busy flows while quiet ones are active, so that a quiet request finds an idle thread.
 //!
 //! Every flow and every user has a budget of thread time, a token bucket kept as a single
-//! timestamp. Each step of a request (one poll of its future or its response stream) reserves the
-//! time it expects to take, sleeps until the budget covers it, and then settles the difference.
-//! A reservation is not a lock, so a client that stops reading blocks no other request.
+//! timestamp. A unit of work is a request's handler or one frame of a streamed response. It reserves
+//! the time it expects to take, sleeps until the budget covers that, and pays the difference later.
+//!
+//! Invariant: a request only sleeps between units. Within one it can hold a store connection or a
+//! lock that other tenants need.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -27,12 +29,12 @@ const MILLI: Nanos = 1_000_000;
 const BURST: Nanos = 200 * MILLI;
 /// How long after its last request a quiet account counts as active.
 const QUIET_FOR: Nanos = 2_000 * MILLI;
-/// The work that goes with a step but is not measured: TLS, HTTP framing, system calls.
-const STEP_OVERHEAD: Nanos = 10_000;
-/// The most that one step is charged. Steps are timed by the clock, and the machine may have stalled.
-const STEP_MAX: Nanos = 50 * MILLI;
-/// The longest delay of one step, so that cancelled requests cannot pile up debt.
-const DELAY_MAX: Nanos = 1_000 * MILLI;
+/// The work that goes with a poll but is not measured: TLS, HTTP framing, the store's threads.
+const POLL_OVERHEAD: Nanos = 15_000;
+/// The most that one poll is charged. Polls are timed by the clock, and the machine may have stalled.
+const POLL_MAX: Nanos = 50 * MILLI;
+/// The longest delay, so that cancelled requests cannot pile up debt.
+const DELAY_MAX: Nanos = 4_000 * MILLI;
 
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
@@ -52,26 +54,28 @@ pub(super) struct Budget {
 }
 
 struct State {
-    /// When the budget will have covered all steps so far.
+    /// When the budget will have covered all units so far.
     spent_until: Nanos,
-    /// A moving average of the cost of a step.
+    /// A moving average of the cost of a unit.
     mean_cost: Nanos,
 }
 
-/// Measures the steps of one request, and delays them if they exceed a budget.
+/// Measures the units of one request, and delays them if they exceed a budget.
 pub struct Pacer {
     meter: Meter,
     /// Those of the flow and the user.
     budgets: Option<[Arc<Budget>; 2]>,
-    /// What the next step has reserved so far.
+    /// What the current unit has reserved so far.
     reserved: [Option<Nanos>; 2],
+    /// The time that the current unit has taken.
+    used: Nanos,
     delay: Option<Pin<Box<Sleep>>>,
 }
 
 impl Pacer {
     /// A pacer that only measures.
     pub fn unlimited(meter: Meter) -> Self {
-        Self { meter, budgets: None, reserved: [None; 2], delay: None }
+        Self { meter, budgets: None, reserved: [None; 2], used: 0, delay: None }
     }
 
     pub(super) fn limit(&mut self, budgets: [Arc<Budget>; 2]) {
@@ -83,41 +87,50 @@ impl Pacer {
         self.budgets.iter().flatten().for_each(|budget| budget.note_request(since_epoch(at)));
     }
 
-    pub async fn run<T>(&mut self, mut work: Pin<&mut impl Future<Output = T>>) -> T {
-        poll_fn(|cx| self.poll(cx, |cx| work.as_mut().poll(cx))).await
-    }
-
-    /// Runs `step` once the budgets allow it.
-    pub fn poll<T>(
-        &mut self,
-        cx: &mut Context<'_>,
-        step: impl FnOnce(&mut Context<'_>) -> Poll<T>,
-    ) -> Poll<T> {
-        let began = loop {
+    /// Waits until the budgets cover the next unit of work.
+    pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
             if let Some(delay) = &mut self.delay {
                 ready!(delay.as_mut().poll(cx));
             }
-            let now = Instant::now();
-            self.delay =
-                self.reserve(since_epoch(now)).map(|delay| Box::pin(tokio::time::sleep(delay)));
+            self.delay = self.reserve().map(|delay| Box::pin(tokio::time::sleep(delay)));
             if self.delay.is_none() {
-                break now;
+                return Poll::Ready(());
             }
-        };
-        let polled = step(cx);
-        let took = self.meter.add_since(began).as_nanos() as Nanos;
-        for (budget, reserved) in self.budgets.iter().flatten().zip(&mut self.reserved) {
-            budget.settle(reserved.take().unwrap_or(0), took);
+        }
+    }
+
+    /// Runs one unit of work and charges its time.
+    pub async fn measure<T>(&mut self, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+        poll_fn(|cx| self.poll_measured(|| work.as_mut().poll(cx))).await
+    }
+
+    /// Charges the time of one poll. The unit ends when the poll is ready.
+    pub fn poll_measured<T>(&mut self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let began = Instant::now();
+        let polled = poll();
+        self.used +=
+            (self.meter.add_since(began).as_nanos() as Nanos).min(POLL_MAX) + POLL_OVERHEAD;
+        // A watch whose selector matches nothing works without ever finishing a frame.
+        if polled.is_ready() || self.used > POLL_MAX {
+            self.settle(polled.is_pending());
         }
         polled
     }
 
+    fn settle(&mut self, continues: bool) {
+        let used = std::mem::take(&mut self.used);
+        for (budget, reserved) in self.budgets.iter().flatten().zip(&mut self.reserved) {
+            budget.settle(std::mem::replace(reserved, continues.then_some(0)).unwrap_or(0), used);
+        }
+    }
+
     /// Reserves from the budgets in turn, until one asks for a delay. The flow's comes first, so its
     /// backlog does not hold up the user's other flows.
-    fn reserve(&mut self, now: Nanos) -> Option<Duration> {
+    fn reserve(&mut self) -> Option<Duration> {
         let budgets = self.budgets.iter().flatten().zip(&mut self.reserved);
         for (budget, reserved) in budgets.filter(|(_, reserved)| reserved.is_none()) {
-            let (cost, delay) = budget.reserve(now);
+            let (cost, delay) = budget.reserve(since_epoch(Instant::now()));
             *reserved = Some(cost);
             if delay > 0 {
                 let delay = Duration::from_nanos(delay.unsigned_abs());
@@ -126,6 +139,15 @@ impl Pacer {
             }
         }
         None
+    }
+}
+
+impl Drop for Pacer {
+    /// A cancelled request pays for what it has done.
+    fn drop(&mut self) {
+        if self.used > 0 {
+            self.settle(false);
+        }
     }
 }
 
@@ -153,7 +175,7 @@ impl Budget {
         }
     }
 
-    /// Returns the cost that was reserved for a step, and how long the step must wait.
+    /// Returns the cost that was reserved for a unit, and how long the unit must wait.
     fn reserve(&self, now: Nanos) -> (Nanos, Nanos) {
         let rate = &self.rate;
         let is_contended =
@@ -166,7 +188,7 @@ impl Budget {
     }
 
     fn settle(&self, reserved: Nanos, took: Nanos) {
-        let cost = ((took.min(STEP_MAX) + STEP_OVERHEAD) as f64 / self.rate.cores) as Nanos;
+        let cost = (took as f64 / self.rate.cores) as Nanos;
         let state = &mut *self.state.lock();
         state.spent_until += cost - reserved;
         state.mean_cost += (cost - state.mean_cost) / 32;
@@ -181,24 +203,24 @@ fn since_epoch(at: Instant) -> Nanos {
 mod tests {
     use super::*;
 
-    /// Runs steps of 1 ms for ten seconds with a budget of a quarter of a core. Returns the
+    /// Runs units of 1 ms for ten seconds with a budget of a quarter of a core. Returns the
     /// percentage of the time that they got.
     fn share(has_quiet_neighbour: bool) -> i64 {
         let rate = Rate::new(0.25);
         let (busy, quiet) = (Budget::new(1, rate.clone()), Budget::new(2, rate));
-        let (mut now, mut n_steps) = (0, 0);
+        let (mut now, mut n_units) = (0, 0);
         while now < 10_000 * MILLI {
             busy.note_request(now);
-            if has_quiet_neighbour && n_steps % 100 == 0 {
+            if has_quiet_neighbour && n_units % 100 == 0 {
                 quiet.note_request(now);
                 assert!(quiet.reserve(now).1 <= 0, "the quiet flow was delayed");
             }
             let (reserved, delay) = busy.reserve(now);
             busy.settle(reserved, MILLI);
             now += delay.max(0) + MILLI;
-            n_steps += 1;
+            n_units += 1;
         }
-        n_steps / 100
+        n_units / 100
     }
 
     #[test]

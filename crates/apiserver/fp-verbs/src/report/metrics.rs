@@ -116,6 +116,9 @@ pub fn count(
 
 /// `resolved` is `None` if the request was rejected before its resource was looked up.
 fn has_series(asked: &Attributes<'_>, resolved: Option<&ResourceInfo>) -> bool {
+    if matches!(&*asked.user.name, "" | fp_auth::ANONYMOUS) {
+        return false;
+    }
     let is_asked = |gr: &Gr| *gr.resource == *asked.resource && *gr.group == *asked.group;
     let builtin =
         || fp_builtin::resources().iter().map(|info| &**info).find(|info| is_asked(&info.gr));

@@ -130,6 +130,9 @@ fn attested(hook: &Hook, caller: &User, cluster: &ClusterName) -> User {
 fn as_creator(creator: UserInfo, caller: &User, cluster: &ClusterName) -> User {
     let UserInfo { username: name, uid, groups, extra } = creator;
     let mut user = User { name, uid, groups, extra, ..User::default() };
+    let only_here = || vec![format!("cluster:{cluster}")];
+    // A creator who was confined to the parent workspace is confined to this one instead.
+    user.extra.entry(effective::SCOPES.into()).and_modify(|scopes| *scopes = only_here());
     if caller.is_master() {
         return user;
     }
@@ -140,7 +143,9 @@ fn as_creator(creator: UserInfo, caller: &User, cluster: &ClusterName) -> User {
         return user;
     }
     // Outside the workspace, only the caller's own permissions count.
-    user.extra.entry(effective::SCOPES.into()).or_default().push(format!("cluster:{cluster}"));
+    user.extra.insert(effective::SCOPES.into(), only_here());
+    // This gives a service account a global name, to which scopes do not apply.
+    user.extra.remove(effective::CLUSTER_NAME);
     user.extra.insert(effective::WARRANT.into(), vec![effective::warrant(caller.clone())]);
     User { impersonator: Some(Arc::new(caller.clone())), ..user }
 }

@@ -95,6 +95,12 @@ fn permissions_apply_while_the_workspace_waits() {
         assert_eq!(of_bob, of_nobody);
     }
 
+    let openapi = "openapi/v3/apis/core.kcp.io/v1alpha1";
+    assert!(!hooked.get("alice", "nobody", openapi).text().contains("deletecollection"));
+    assert!(
+        hooked.rig.stored(&format!("root:bob/{openapi}")).to_string().contains("deletecollection")
+    );
+
     let condition = |name| json!({"conditions": [{"type": name, "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"}]});
     for status in [
         json!({"phase": "Ready"}),
