@@ -4,7 +4,7 @@
 //! a fresh workspace has one binding.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use fp_base::ClusterName;
 use fp_informer::{Entry, ObjectKey};
@@ -67,9 +67,33 @@ struct ClusterRbac {
     /// By namespace.
     roles: ByName<ByName<RuleList>>,
     bindings: ByName<ByName<Arc<Binding>>>,
+    /// Built on first use, and dropped by every change.
+    flat: OnceLock<Box<[FlatBinding]>>,
+}
+
+/// A ClusterRoleBinding of a system cluster. Every request searches those twice.
+#[derive(Clone)]
+struct FlatBinding {
+    /// The [`name_bit`] of each subject, which rules out most bindings without comparing strings.
+    subject_bits: u128,
+    binding: Arc<Binding>,
+    rules: Option<RuleList>,
 }
 
 impl ClusterRbac {
+    fn flat(&self) -> &[FlatBinding] {
+        let bit = |subject: &Subject| match subject {
+            Subject::User(name) | Subject::Group(name) => name_bit(name),
+            Subject::ServiceAccount(..) => SERVICE_ACCOUNT_BIT,
+        };
+        let flatten = |binding: &Arc<Binding>| FlatBinding {
+            subject_bits: binding.subjects.iter().fold(0, |bits, subject| bits | bit(subject)),
+            binding: binding.clone(),
+            rules: self.cluster_roles.get(&*binding.role).cloned(),
+        };
+        self.flat.get_or_init(|| self.cluster_bindings.values().map(flatten).collect())
+    }
+
     fn is_empty(&self) -> bool {
         self.cluster_roles.is_empty()
             && self.roles.is_empty()
@@ -93,6 +117,7 @@ const RULE_TEXTS_MAX: usize = 100_000;
 const STEPS_MAX: usize = 1_000_000;
 /// After this many steps, a role is visited once, however often it is bound.
 const STEPS_REPEATED_MAX: usize = 1000;
+const SERVICE_ACCOUNT_BIT: u128 = 1 << 127;
 const NAME_BYTES_PER_STEP: usize = 32;
 /// Users with more groups than this get a set to look them up in.
 const GROUPS_SEARCHED_MAX: usize = 32;
@@ -115,6 +140,7 @@ impl Rbac {
         };
         let mut clusters = self.clusters.write();
         let cluster = Arc::make_mut(clusters.entry(key.cluster.clone()).or_default());
+        cluster.flat.take();
         match kind {
             Kind::ClusterRole => set(&mut cluster.cluster_roles, &key.name, rules),
             Kind::Role => set_below(&mut cluster.roles, key, rules),
@@ -148,10 +174,18 @@ impl Rbac {
         let many_groups: Option<HashSet<&str>> =
             (groups.clone().nth(GROUPS_SEARCHED_MAX).is_some()).then(|| groups.collect());
         let namespaced = own.bindings.get(namespace).into_iter().flat_map(|all| all.values());
-        let all = own.cluster_bindings.values().map(|binding| (binding, ""));
-        let all = all.chain(namespaced.map(|binding| (binding, namespace)));
+        let is_flat = sources.bindings.is_system() && sources.roles == [sources.bindings];
+        let user_bits = users.iter().fold(0, |bits, user| bits | user_bits(user));
+        let flat = if is_flat { own.flat() } else { &[] }
+            .iter()
+            .filter(|flat| flat.subject_bits & user_bits != 0);
+        let tree = (!is_flat).then(|| own.cluster_bindings.values()).into_iter().flatten();
+        let all = flat
+            .map(|flat| (&flat.binding, "", flat.rules.as_ref()))
+            .chain(tree.map(|binding| (binding, "", None)))
+            .chain(namespaced.map(|binding| (binding, namespace, None)));
         let (mut seen, mut steps) = (HashSet::new(), 0);
-        for (binding, namespace) in all {
+        for (binding, namespace, known_rules) in all {
             steps += binding.steps * users.len();
             if steps > STEPS_MAX {
                 return;
@@ -164,7 +198,7 @@ impl Rbac {
                 continue;
             }
             let rules = if binding.cluster_role {
-                cluster_role(&binding.role)
+                known_rules.or_else(|| cluster_role(&binding.role))
             } else {
                 own.roles.get(namespace).and_then(|roles| roles.get(&*binding.role))
             };
@@ -193,7 +227,7 @@ impl Rbac {
         let mut reason = None;
         self.visit(sources, asked.user, at, asked.namespace, &mut |describe, rule| {
             if rules::allows(rule, asked) {
-                reason = Some(format!("RBAC: allowed by {}", describe()));
+                reason = Some(["RBAC: allowed by ", &describe()].concat());
             }
             reason.is_none()
         });
@@ -287,6 +321,17 @@ fn binding(name: Arc<str>, object: &Object) -> Option<Binding> {
     })
 }
 
+/// A very cheap hash of a user or group name, as one bit.
+fn name_bit(name: &str) -> u128 {
+    1 << ((name.len() * 31 + usize::from(name.bytes().next_back().unwrap_or(0))) % 127)
+}
+
+/// The bits of all subjects that can match a user.
+fn user_bits(user: &User) -> u128 {
+    let of_kind = if effective::is_service_account(user) { SERVICE_ACCOUNT_BIT } else { 0 };
+    user.groups.iter().fold(of_kind | name_bit(&user.name), |bits, group| bits | name_bit(group))
+}
+
 fn applies(subject: &Subject, user: &User, namespace: &str) -> bool {
     match subject {
         Subject::User(name) => user.name == **name,
@@ -303,7 +348,9 @@ fn applies(subject: &Subject, user: &User, namespace: &str) -> bool {
 fn describe(binding: &Binding, namespace: &str) -> String {
     let role = if binding.cluster_role { "ClusterRole" } else { "Role" };
     if namespace.is_empty() {
-        format!("ClusterRoleBinding {:?} of {role} {:?}", &*binding.name, &*binding.role)
+        // This runs for most requests, and `format!` would take several times as long.
+        ["ClusterRoleBinding \"", &binding.name, "\" of ", role, " \"", &binding.role, "\""]
+            .concat()
     } else {
         format!("RoleBinding \"{}/{namespace}\" of {role} {:?}", binding.name, &*binding.role)
     }

@@ -387,6 +387,16 @@ mod tests {
     }
 
     #[test]
+    fn changes_in_system_admin_apply_at_once() {
+        let (world, zoe) = (World::new(), User::new("zoe", &[AUTHENTICATED]));
+        let denied = "no verb=access permission on /";
+        for (bound, want) in [("max", denied), ("zoe", "allowed"), ("max", denied)] {
+            world.rbac("system:admin", "clusterrolebindings", admin_of(bound));
+            world.check(&zoe, "team", "get secrets", want);
+        }
+    }
+
+    #[test]
     fn required_groups() {
         let world = World::new();
         let refused = "user is not a member of required groups: devs,leads;ops!";
