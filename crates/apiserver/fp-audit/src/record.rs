@@ -215,6 +215,12 @@ impl Record {
 }
 
 impl Receipt {
+    /// For reads: stops waiting for busy backends, unless they are strict. At thousands of reads a
+    /// second, a write for each would add a fifth to their cost.
+    pub fn skip_busy(&mut self) {
+        self.0.retain(|ticket| ticket.is_required || !ticket.is_sink_busy());
+    }
+
     /// Waits for all blocking backends. Returns false if one has a full buffer, or is in strict
     /// mode and has failed or is late.
     pub async fn wait(self, patience: Duration) -> bool {

@@ -18,9 +18,12 @@ const BUFFER_BYTES: usize = 64 << 20;
 /// Expendable events are dropped once this fraction of the buffer is in use.
 const EXPENDABLE_FACTOR: usize = 4;
 /// The capacity that an emptied buffer keeps.
-const BUFFER_BYTES_KEPT: usize = 256 << 10;
+const BUFFER_BYTES_KEPT: usize = 1 << 20;
 /// How long a blocking sink may hold an event that no request waits for.
-const LINGER: Duration = Duration::from_millis(20);
+const LINGER: Duration = Duration::from_millis(10);
+/// A sink is busy while it writes at least this many events per window.
+const BUSY_EVENTS: usize = 2_000;
+const BUSY_WINDOW: Duration = Duration::from_secs(1);
 /// How often lost events are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -88,6 +91,7 @@ struct Shared {
     buffer: Mutex<Buffer>,
     changed: Notify,
     lost: IntCounter,
+    busy_until: Mutex<Instant>,
     last_logged: Mutex<Option<Instant>>,
 }
 
@@ -109,6 +113,7 @@ impl Sink {
             buffer: Mutex::default(),
             changed: Notify::new(),
             lost: LOST.with_label_values(&[name]),
+            busy_until: Mutex::new(Instant::now()),
             last_logged: Mutex::default(),
         });
         Self { writer: tokio::spawn(shared.clone().write_batches(backend)), shared }
@@ -166,6 +171,10 @@ impl Drop for Sink {
 }
 
 impl Ticket {
+    pub(crate) fn is_sink_busy(&self) -> bool {
+        Instant::now() < *self.shared.busy_until.lock()
+    }
+
     /// Waits for the write. Returns whether it has succeeded.
     pub(crate) async fn wait(&self) -> bool {
         if !std::mem::replace(&mut self.shared.buffer.lock().is_due, true) {
@@ -195,6 +204,7 @@ impl Shared {
         let mut taken = Buffer::default();
         // A token bucket: each batch moves this time on by one interval.
         let mut paid_until = Instant::now();
+        let (mut n_counted, mut counted_since) = (0, Instant::now());
         loop {
             self.until(|buffer| buffer.is_due || !buffer.ends.is_empty()).await;
             let _ = timeout(max_wait, self.until(|buffer| buffer.is_due)).await;
@@ -215,6 +225,13 @@ impl Shared {
                     self.report_lost(n_events, &error);
                     is_written = false;
                 }
+            }
+            n_counted += taken.ends.len();
+            if n_counted >= BUSY_EVENTS {
+                if counted_since.elapsed() < BUSY_WINDOW {
+                    *self.busy_until.lock() = Instant::now() + BUSY_WINDOW;
+                }
+                (n_counted, counted_since) = (0, Instant::now());
             }
             taken.finish(is_written);
         }

@@ -227,7 +227,10 @@ impl RequestContext {
         (self.code, self.error) = (code, error);
         // The body's memory is no longer covered, and a watch keeps its context for a long time.
         self.request.body = Default::default();
-        let receipt = self.emit_outcome(stage);
+        let mut receipt = self.emit_outcome(stage);
+        if self.action.is_read() {
+            receipt.skip_busy();
+        }
         if stage == Stage::ResponseStarted {
             self.streaming_since = Some(Instant::now());
             self.request.query = Vec::new();
