@@ -271,12 +271,13 @@ fn http1_builder() -> http1::Builder {
 }
 
 fn http2_builder(streams_max: u32) -> http2::Builder<TokioExecutor> {
+    let windows = limits::STREAM_WINDOW_BYTES.saturating_mul(streams_max.saturating_add(1));
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
         .max_concurrent_streams(streams_max)
         .initial_stream_window_size(limits::STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(limits::CONNECTION_WINDOW_BYTES)
+        .initial_connection_window_size(windows.min(limits::CONNECTION_WINDOW_BYTES_MAX))
         .max_send_buf_size(limits::SEND_BUFFER_BYTES)
         .max_header_list_size(limits::HEADER_BYTES_MAX as u32)
         .max_pending_accept_reset_streams(limits::PENDING_RESETS_MAX)

@@ -66,8 +66,9 @@ pub const STREAMS_MAX: u32 = 250;
 pub const TRACKED_STREAMS_MAX: usize = 2000;
 /// HTTP/2: how much of one request body may be under way before the handler reads it.
 pub const STREAM_WINDOW_BYTES: u32 = 256 << 10;
-/// HTTP/2: the same over all streams of a connection.
-pub const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+/// HTTP/2: a connection's window covers those of all its streams, up to this. With a smaller one, the
+/// bodies of queued requests would block those of running ones.
+pub const CONNECTION_WINDOW_BYTES_MAX: u32 = 1 << 30;
 /// HTTP/2: how much of one response is buffered for a client that does not read.
 pub const SEND_BUFFER_BYTES: usize = 32 << 10;
 /// HTTP/2: streams that the peer opened and reset at once and that are not accepted yet; more is

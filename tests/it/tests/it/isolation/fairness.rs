@@ -58,3 +58,16 @@ fn only_the_overloaded_flow_is_rejected() {
     rig.server
         .until("the seats are free", || (get("root:alice", CONFIG_MAPS).code == 200).then_some(()));
 }
+
+/// The bodies of queued requests must not use up the HTTP/2 window that running ones need.
+#[test]
+fn queued_uploads_on_one_connection_all_finish() {
+    let rig = Rig::start_with(&["--fairness-flow-seats=4", "--fairness-queue-wait=50s"]);
+    let body = rig.server.root.join("body");
+    std::fs::write(&body, " ".repeat(1 << 20) + r#"{"metadata": {"generateName": "a"}}"#)
+        .expect("write");
+    let (body, media) = (format!("@{}", body.display()), format!("Content-Type: {JSON}"));
+    let flags =
+        ["--http2", "-H", "Authorization: Bearer alice", "-H", &media, "--data-binary", &body];
+    assert_eq!(scale::curl(&rig, 40, &flags), "201 ".repeat(40));
+}

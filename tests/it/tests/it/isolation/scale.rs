@@ -42,7 +42,7 @@ fn named(what: &str) -> Flood {
 }
 
 /// Sends `n` parallel requests to alice's ConfigMaps. Returns their status codes.
-fn curl(rig: &Rig, n: usize, flags: &[&str]) -> String {
+pub fn curl(rig: &Rig, n: usize, flags: &[&str]) -> String {
     let output = Command::new("curl")
         .args(["-skZ", "--noproxy", "*", "--parallel-max", "300", "-o", "/dev/null"])
         .args(["-w", "%{http_code} "])

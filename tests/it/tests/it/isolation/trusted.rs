@@ -53,7 +53,8 @@ fn objects(rig: &Rig) -> Vec<(&'static str, String)> {
     });
     for (collection, object) in [(TYPES, kind), (EXPORTS, export), (CRDS, crd)] {
         let made = rig.ask("alice", "POST", &format!("root:alice/{collection}"), JSON, &object);
-        assert!(matches!(made.code, 201 | 409), "{}", made.refusal());
+        // In later rounds of the siege, alice's own floods fill her queue.
+        assert!(matches!(made.code, 201 | 409 | 429), "{}", made.refusal());
     }
     let bindings = rig.stored(&format!("root:alice/{BINDINGS}"));
     let binding = bindings["items"][0]["metadata"]["name"].as_str().expect("a binding");
