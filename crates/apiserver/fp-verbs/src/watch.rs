@@ -39,10 +39,12 @@ const TIMEOUT_LEAST: Duration = Duration::from_secs(1800);
 pub async fn watch(target: Target<'_>, query: &Query) -> Result<Response, Status> {
     let options = ListOptions::parse(query, true)?;
     let selector_bytes = SELECTOR_FACTOR * (options.labels.len() + options.fields.len());
-    // The request context and its audit record live as long as the watch.
-    let user = target.user;
-    let context_bytes =
-        2 * (user.name.len() + user.uid.len() + user.attribute_bytes() + target.namespace.len());
+    // The request context and its audit record live as long as the watch. A tenant chooses the size of
+    // an impersonated user.
+    let impersonated = Some(target.user).filter(|user| user.impersonator.is_some());
+    let user_bytes =
+        impersonated.map_or(0, |user| user.name.len() + user.uid.len() + user.attribute_bytes());
+    let context_bytes = 2 * (user_bytes + target.namespace.len());
     let lasting = match target.share {
         Some(share) => Some(share.of_watch(selector_bytes + context_bytes).await?),
         None => None,
