@@ -76,11 +76,11 @@ mod tests {
     fn the_most_expensive_come_first() {
         let cluster = |name| ClusterScope::One(ClusterName::parse(name).unwrap());
         let usage = Usage::default();
-        for (name, secs) in [("a", 3), ("b", 2), ("c", 1), ("b", 2)] {
+        for (name, secs) in [("aa", 3), ("bb", 2), ("cc", 1), ("bb", 2)] {
             usage.add(&cluster(name), Duration::from_secs(secs), 1);
         }
         let cost = |secs, n_requests| Cost { busy: Duration::from_secs(secs), n_requests };
-        assert_eq!(usage.take_top(2), [(cluster("b"), cost(4, 2)), (cluster("a"), cost(3, 1))]);
+        assert_eq!(usage.take_top(2), [(cluster("bb"), cost(4, 2)), (cluster("aa"), cost(3, 1))]);
         assert_eq!(usage.take_top(2), []);
     }
 }

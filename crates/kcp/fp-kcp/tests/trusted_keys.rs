@@ -10,7 +10,9 @@ use regex::Regex;
 /// What looks like a key and is none that the server believes, by prefix and reason.
 const OTHERS: &[(&str, &str)] = &[
     ("apis.v1alpha2.kcp.io/", "carries fields of the same object between versions"),
+    ("audit.k8s.io/", "annotation of an audit event"),
     ("authentication.k", "extra of a user"),
+    ("authorization.k8s.io/", "annotation of an audit event"),
     ("authorization.kcp.io/warrant", "extra of a user"),
     ("bootstrap.kcp.io/", "read from the server's own assets"),
     ("claimed.internal.apis.kcp.io/", "written only"),
@@ -19,6 +21,8 @@ const OTHERS: &[(&str, &str)] = &[
     ("kcp.io/original-api-version", "written only"),
     ("kubectl.kubernetes.io/last-applied-configuration", "concerns only its own object"),
     ("kubernetes.io/", "type of a Secret, or concerns only its own object"),
+    ("request.auth.kcp.io/", "annotation of an audit event"),
+    ("tenancy.kcp.io/workspace", "annotation of an audit event"),
 ];
 
 fn sources(folder: &Path, out: &mut Vec<PathBuf>) {

@@ -358,7 +358,8 @@ async fn bindings() {
         let slice = json!({
             "metadata": {"name": "s"}, "spec": {"export": {"path": "root:acme", "name": export}},
         });
-        world.create(&alice(), "c-team", slices, slice.clone()).await.unwrap();
+        let made = world.create(&alice(), "c-team", slices, slice.clone()).await;
+        assert_eq!(made.is_ok(), export == "gadgets");
         let why = format!(
             "{slices} \"s\" is forbidden: unable to create APIExportEndpointSlice: no permission to \
              bind to export root:acme:{export}"
