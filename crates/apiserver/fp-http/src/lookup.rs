@@ -1,6 +1,6 @@
 //! Which cluster a request is for.
 //!
-//! Invariant: whoever may not know a workspace gets the same bytes whether it exists or not. A
+//! Invariant: an unauthorized caller gets the same bytes whether or not a workspace exists. A
 //! target that leads nowhere is therefore a [`Hidden`] answer, given only to a caller who may see
 //! the parent; everyone else is refused as in a cluster that they may not enter.
 
@@ -118,7 +118,7 @@ fn nowhere() -> ClusterScope {
     ClusterScope::One(ClusterName::parse(NOWHERE).expect("a constant that is a name"))
 }
 
-/// kcp's answer for a path that is no cluster here (`pkg/server/localproxy.go`).
+/// kcp's response for a path that does not lead to a local cluster (`pkg/server/localproxy.go`).
 fn answer(path: &ClusterPath, located: Located) -> Status {
     match located {
         Located::Mount(_) => Status::not_implemented("A mounted workspace"),

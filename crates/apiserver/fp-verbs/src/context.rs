@@ -225,7 +225,7 @@ impl RequestContext {
     /// `ResponseStarted` for a long-running request, which completes when the context is dropped.
     pub async fn finish(&mut self, stage: Stage, code: u16, error: Option<Status>) {
         (self.code, self.error) = (code, error);
-        // The body's memory is no longer covered, and a watch keeps its context for a long time.
+        // Free the body: it no longer counts against the memory budget.
         self.request.body = Default::default();
         let mut receipt = self.emit_outcome(stage);
         if self.action.is_read() {

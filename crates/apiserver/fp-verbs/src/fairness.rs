@@ -143,7 +143,7 @@ impl Fairness {
         let is_side_account =
             is_lease(&context.action) || context.caller.name == fp_auth::ANONYMOUS;
         pacer.limit([flow.budget.clone(), user.budget.clone()]);
-        // They, and metric scrapes, are no reason to slow anyone down.
+        // Leases, anonymous requests and metric scrapes do not trigger pacing of other flows.
         if !is_side_account && context.action.verb().is_some() {
             pacer.note_request(context.received);
         }

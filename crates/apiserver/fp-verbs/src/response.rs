@@ -14,7 +14,7 @@ pub enum Response {
         code: u16,
         view: View,
     },
-    /// An object of a kind that is no resource's own (Scale, a review): `gvk` is in its body.
+    /// An object that is not stored, such as a Scale or a review. Its body names its kind.
     Plain {
         code: u16,
         object: Object,

@@ -146,7 +146,7 @@ fn a_missing_database_file() {
     Server::start_in(&root, &[]).expect("start afresh");
 }
 
-/// Whoever relies on a quota must not get a server without.
+/// The server must not start with a quota that it cannot enforce.
 #[test]
 fn guards_that_are_not_enforced() {
     let (_dir, root) = used_root();

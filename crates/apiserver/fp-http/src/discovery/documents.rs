@@ -53,7 +53,7 @@ pub fn paths(context: &RequestContext) -> Vec<String> {
 struct Group<'a> {
     name: &'a str,
     versions: Vec<&'a str>,
-    /// Go's server tells the address only for groups that it compiled in.
+    /// Go's server only reports its address for built-in groups.
     builtin: bool,
 }
 
@@ -273,7 +273,7 @@ fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<Sub
     out
 }
 
-/// The hash by which clients tell that a resource is stored in another version. kcp's fork puts
+/// Clients use this hash to detect a change of the storage version. kcp's fork puts
 /// the CRD's cluster first and writes a CRD's version twice.
 fn storage_version_hash(info: &ResourceInfo, view: &View) -> Option<String> {
     let (group, kind) = (&info.gr.group, &info.kind);

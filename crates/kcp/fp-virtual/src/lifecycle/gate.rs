@@ -1,4 +1,4 @@
-//! Who may use a lifecycle virtual workspace, and as which user they reach a workspace's content.
+//! Authorizes requests to a lifecycle virtual workspace, and chooses the user that they run as.
 //!
 //! Invariant: any tenant can own a WorkspaceType, so acting for its hook grants nothing outside the
 //! workspace that waits for it.
