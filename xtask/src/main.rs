@@ -7,7 +7,6 @@
 
 mod floors;
 mod modules;
-mod seeded;
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +23,6 @@ fn tidy() -> Result<()> {
     let root = root()?;
     let metadata = floors::metadata(&root)?;
     let mut faults = floors::check(&metadata, &root)?;
-    faults.extend(seeded::check(&metadata));
     let sources = modules::sources(&root)?;
     faults.extend(modules::check(&sources));
     for place in modules::long(&sources) {

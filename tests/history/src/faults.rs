@@ -121,8 +121,8 @@ pub async fn happen(
             power_cut(site, servers, dice).await
         }
         Fault::ClockStep => {
-            let hour_ms = 3_600_000;
-            fp_store_sql::seeded::step_clock(*dice.pick(&[hour_ms, -hour_ms]));
+            let hour_secs = 3600;
+            history_vfs::step_clock(*dice.pick(&[hour_secs, -hour_secs]));
             sleep(Duration::from_millis(200)).await;
             Ok(())
         }
@@ -164,7 +164,7 @@ async fn befall_etcd(
     if fault == Fault::Kill {
         etcd.down();
         sleep(Duration::from_millis(dice.below(200))).await;
-        etcd.up()?;
+        etcd.up();
         sleep(Duration::from_millis(1_500)).await;
     } else {
         etcd.signal(rustix::process::Signal::STOP)?;

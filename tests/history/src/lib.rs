@@ -1,10 +1,10 @@
-//! Recorded histories of a store under faults, and what they must satisfy.
+//! Records the history of a store under faults and checks it against the store contract.
 //!
-//! [`model`] is a history and its text; [`check`] decides whether it keeps what `fp-store` (and
-//! etcd) promise; [`drive`] makes the traffic, [`faults`] lets things go wrong, and [`run`] is one
-//! run of both. The checker is worth what it finds: `fp-store-sql` is built with faults that can be
-//! switched on one by one, and each must be caught (`tests/seeded.rs`).
+//! [`drive`] generates traffic, [`faults`] injects failures, and [`run`] combines the two. [`check`]
+//! verifies the resulting [`model::History`]. To test the checker itself, [`bugs`] wraps a store
+//! with known bugs.
 
+pub mod bugs;
 pub mod check;
 pub mod dice;
 pub mod drive;

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
-use fp_store_sql::seeded::{self, Bug};
+use history::bugs::Bug;
 use history::check::check;
 use history::faults::Fault;
 use history::model;
@@ -89,8 +89,8 @@ async fn one(args: &[String]) -> Result<bool> {
         seed: number(args, "--seed")?.unwrap_or(1),
         postgres: value(args, "--postgres").map(str::to_owned),
         leases: args.iter().any(|arg| arg == "--leases"),
+        bug: bug(args)?,
     };
-    seeded::set(bug(args)?);
     let report = run(&plan).await?;
     say(&plan, &report)?;
     for violation in &report.violations {
@@ -127,7 +127,7 @@ async fn suite(args: &[String]) -> Result<bool> {
         let seed = first_seed + n;
         // Every tenth turn of a fault waits for leases.
         let leases = (n as usize / faults.len()) % 10 == 9;
-        let plan = Plan { backend, fault, seed, postgres: None, leases };
+        let plan = Plan { backend, fault, seed, postgres: None, leases, bug: None };
         let report = run(&plan).await.with_context(|| format!("run {plan:?}"))?;
         n_calls += report.history.calls.len();
         n_events += report.n_events();

@@ -8,6 +8,7 @@ use anyhow::{Context, Result};
 use rustix::process::Signal;
 use tokio::time::sleep;
 
+use crate::bugs::Bug;
 use crate::check::{Violation, check};
 use crate::dice::Dice;
 use crate::drive::{self, Profile};
@@ -27,6 +28,8 @@ const STOPPED: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub struct Plan {
+    /// The bug to add to the store, when the checker itself is tested.
+    pub bug: Option<Bug>,
     pub backend: Backend,
     pub fault: Fault,
     pub seed: u64,
@@ -67,7 +70,8 @@ pub async fn run(plan: &Plan) -> Result<Report> {
     let lines = Lines::default();
     let recorder = Recorder::new(Box::new(lines.clone()), monotonic_us(), 1);
     let needs = plan.fault.needs();
-    let site = Site::new(plan.backend, plan.seed, plan.postgres.clone(), needs).await?;
+    let mut site = Site::new(plan.backend, plan.seed, plan.postgres.clone(), needs).await?;
+    site.bug = plan.bug;
     let site = Arc::new(site);
     if plan.fault.needs_process(plan.backend) {
         in_processes(plan, &site, Arc::new(recorder)).await?;
@@ -115,7 +119,7 @@ async fn in_this_process(plan: &Plan, site: &Arc<Site>, recorder: Recorder) -> R
             store.close().await;
         }
     }
-    fp_store_sql::seeded::step_clock(0);
+    history_vfs::step_clock(0);
     Ok(())
 }
 

@@ -1,13 +1,5 @@
 //! Where a store under test lives, and how it is opened (again).
 
-#[path = "../../../crates/storage/fp-store-sql/tests/postgres/cluster.rs"]
-pub mod cluster;
-#[path = "../../../crates/storage/fp-store-etcd/tests/etcd/endpoint.rs"]
-mod endpoint;
-mod etcd;
-#[path = "../../../crates/storage/fp-store-sql/tests/postgres/proxy.rs"]
-mod proxy;
-
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,12 +11,13 @@ use fp_store_sql::{Dsn, PostgresStore, SqliteStore, TlsFiles, Tuning};
 use history_vfs::Disk;
 use parking_lot::Mutex;
 use tempfile::TempDir;
+use test_servers::endpoint::Served;
+use test_servers::etcd::Etcd;
+use test_servers::postgres::{Cluster, fresh_database};
+use test_servers::proxy::Proxy;
 
+use crate::bugs::Bug;
 use crate::dice::Dice;
-pub use cluster::Cluster;
-use endpoint::Served;
-pub use etcd::Etcd;
-pub use proxy::Proxy;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backend {
@@ -72,6 +65,7 @@ pub struct Site {
     pub cluster: Option<Arc<Cluster>>,
     pub etcd: Option<Etcd>,
     served: Option<Served>,
+    pub bug: Option<Bug>,
 }
 
 /// What a run needs beside its store.
@@ -106,6 +100,7 @@ impl Site {
             cluster: None,
             etcd: None,
             served: None,
+            bug: None,
         };
         match backend {
             Backend::Memory => {}
@@ -118,7 +113,7 @@ impl Site {
                 site.served = Some(served);
             }
             Backend::Etcd => {
-                let etcd = Etcd::start()?;
+                let etcd = Etcd::start(&["--unsafe-no-fsync=false"]);
                 *site.address.lock() = etcd.url();
                 site.etcd = Some(etcd);
             }
@@ -127,7 +122,7 @@ impl Site {
                     let cluster = tokio::task::spawn_blocking(|| Cluster::start(&[])).await?;
                     site.cluster.insert(Arc::new(cluster)).fresh_database()
                 } else {
-                    postgres.unwrap_or_else(cluster::fresh_database)
+                    postgres.unwrap_or_else(fresh_database)
                 };
                 if needs == Needs::Proxy {
                     let port = port_of(&url).context("a URL with a port")?;
@@ -155,11 +150,21 @@ impl Site {
     }
 
     pub async fn open(&self) -> Result<Arc<dyn Store>> {
-        if self.backend == Backend::Memory {
-            return Ok(self.memory.clone());
-        }
         let address = self.address.lock().clone();
-        open(self.backend, &address, self.ring_bytes_max).await
+        if self.bug == Some(Bug::LeaseFromStart) && std::fs::exists(&address)? {
+            // The store limits the remaining time to the TTL.
+            let postpone = "UPDATE fp_expiry SET expires_ms = expires_ms + 3600000";
+            rusqlite::Connection::open(&address)?.execute(postpone, [])?;
+        }
+        let store = match self.backend {
+            Backend::Memory => self.memory.clone(),
+            backend => open(backend, &address, self.ring_bytes_max).await?,
+        };
+        let Some(bug) = self.bug else { return Ok(store) };
+        if let Some(disk) = &*self.disk.lock() {
+            disk.set_skips_sync(bug == Bug::SkipsSync);
+        }
+        Ok(bug.wrap(store))
     }
 }
 

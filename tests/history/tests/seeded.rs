@@ -1,5 +1,5 @@
-//! The checker is worth what it finds: each seeded bug of `fp-store-sql` is switched on in a run of
-//! its own, and the property that it breaks is named. Without a bug the same runs are clean.
+//! Tests the checker: it must find each seeded bug and name the property that the bug violates.
+//! Without a bug, it must find nothing in the same runs.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -7,8 +7,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use expect_test::expect;
-use fp_store_sql::seeded::Bug;
-use history::site::cluster;
+use history::bugs::Bug;
+use test_servers::postgres;
 
 /// Seeds that are tried until the bug has shown; most show in the first, some need luck in timing.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=60;
@@ -26,12 +26,12 @@ const TABLE: &[(Bug, &str, &str)] = &[
     (Bug::UnknownIsConflict, "postgres lost-reply", "DefiniteOutcome"),
     (Bug::ForgetsRollback, "sqlite disk-full", "UniqueRevision"),
     (Bug::ProgressAhead, "sqlite none", "Bookmarkable"),
-    (Bug::SynchronousNormal, "sqlite power-cut", "UniqueRevision"),
+    (Bug::SkipsSync, "sqlite power-cut", "UniqueRevision"),
     (Bug::CompactsLive, "sqlite compact-each", "Compaction"),
     (Bug::PassesCompaction, "sqlite compact-each", "Compaction"),
     (Bug::ReadsCompacted, "sqlite none", "Compaction"),
     (Bug::ResumeSkips, "sqlite none", "Resumable"),
-    (Bug::TellsTwice, "sqlite none", "Unique"),
+    (Bug::DeliversTwice, "sqlite none", "Unique"),
     (Bug::NoPrevious, "sqlite none", "PreviousValue"),
     (Bug::IsCreateWrong, "sqlite none", "IsCreate"),
     (Bug::IgnoresPrefix, "sqlite none", "Filtered"),
@@ -51,7 +51,7 @@ fn found(run: &str, seed: u64, bug: Option<Bug>) -> BTreeSet<String> {
         command.args(["--bug", &format!("{bug:?}")]);
     }
     if backend == "postgres" {
-        command.args(["--postgres", &cluster::fresh_database()]);
+        command.args(["--postgres", &postgres::fresh_database()]);
     }
     let output = command.output().expect("run the program");
     let said = String::from_utf8_lossy(&output.stdout);
@@ -100,12 +100,12 @@ fn every_bug_is_caught() {
         UnknownIsConflict: DefiniteOutcome
         ForgetsRollback: UniqueRevision
         ProgressAhead: Bookmarkable
-        SynchronousNormal: UniqueRevision
+        SkipsSync: UniqueRevision
         CompactsLive: Compaction
         PassesCompaction: Compaction
         ReadsCompacted: Compaction
         ResumeSkips: Resumable
-        TellsTwice: Unique
+        DeliversTwice: Unique
         NoPrevious: PreviousValue
         IsCreateWrong: IsCreate
         IgnoresPrefix: Filtered
@@ -149,4 +149,13 @@ fn without_a_bug_nothing_is_found() {
         let seed = 100 + number as u64;
         assert_eq!(found(runs[number], seed, None), BTreeSet::new(), "{} {seed}", runs[number]);
     });
+}
+
+#[test]
+fn a_clock_step_reaches_system_time() {
+    let before = std::time::SystemTime::now();
+    history_vfs::step_clock(3600);
+    let elapsed = before.elapsed();
+    history_vfs::step_clock(0);
+    assert!(elapsed.is_ok_and(|elapsed| elapsed.as_secs() >= 3600));
 }

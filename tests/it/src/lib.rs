@@ -1,11 +1,6 @@
 //! What the integration tests share: the real program on a port of its own, kubectl, and plain
 //! requests.
 
-#[path = "../../../crates/storage/fp-store-sql/tests/postgres/cluster.rs"]
-pub mod cluster;
-#[allow(dead_code, reason = "the etcd store's own tests share this file and use the rest")]
-#[path = "../../../crates/storage/fp-store-etcd/tests/etcd/server.rs"]
-pub mod etcd;
 pub mod raw;
 pub mod receiver;
 
@@ -17,9 +12,9 @@ use std::sync::{Arc, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use free_port::free_port;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_servers::{etcd, free_port, postgres};
 
 /// How long anything may take before a test gives up.
 pub const PATIENCE: Duration = Duration::from_secs(30);
@@ -438,10 +433,10 @@ fn store_flags(root: &Path, flags: &[&str]) -> Vec<String> {
     root.hash(&mut hasher);
     let name = format!("it{:016x}", hasher.finish());
     match &*store {
-        "postgres" => vec![format!("--etcd-servers={}", cluster::shared().url(&name))],
+        "postgres" => vec![format!("--etcd-servers={}", postgres::shared().url(&name))],
         "etcd" => {
-            static SHARED: OnceLock<etcd::Server> = OnceLock::new();
-            let url = SHARED.get_or_init(|| etcd::Server::start(&[])).url();
+            static SHARED: OnceLock<etcd::Etcd> = OnceLock::new();
+            let url = SHARED.get_or_init(|| etcd::Etcd::start(&[])).url();
             vec![format!("--etcd-servers={url}"), format!("--etcd-prefix=/{name}")]
         }
         other => panic!("STORE={other} is not postgres or etcd"),

@@ -137,7 +137,7 @@ impl Site {
 
     /// Starts Caddy before the front, with the slots' certificate. Returns its address.
     pub async fn start_caddy(&mut self) -> Result<SocketAddr> {
-        let address = SocketAddr::new(self.address.ip(), free_port::free_port());
+        let address = SocketAddr::new(self.address.ip(), test_servers::free_port());
         let (folder, certificate) = (self.state.with_file_name("caddy"), self.certificate());
         let mut command = Command::new(tool("caddy")?);
         command

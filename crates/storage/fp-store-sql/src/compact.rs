@@ -16,7 +16,6 @@ use crate::expiry;
 use crate::queue::Reply;
 use crate::record::COMPACT_KEY;
 use crate::rows;
-use crate::seeded::{self, Bug};
 
 /// Log rows of a step; each deletes at most itself and the row before it.
 pub(crate) const STEP_ROWS: i64 = 250;
@@ -177,7 +176,7 @@ pub(crate) fn step(conn: &Connection, target: Revision) -> rusqlite::Result<Revi
         if *previous != 0 {
             delete.execute([previous])?;
         }
-        if (*deleted != 0 && *id != head.0) || seeded::sometimes(Bug::CompactsLive) {
+        if *deleted != 0 && *id != head.0 {
             delete.execute([id])?;
         }
     }

@@ -13,8 +13,6 @@ use fp_base::Revision;
 use fp_store::LeaseId;
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 
-use crate::seeded::{self, Bug};
-
 /// In `fp_meta`: every leased row up to this id has its line in `fp_expiry`.
 const SEEN: &str = "leases_seen";
 
@@ -176,15 +174,12 @@ pub(crate) fn note_seen(conn: &Connection, head: Revision) -> rusqlite::Result<(
 /// What is left of a time to live; a clock that stepped gives nothing more than that.
 pub(crate) fn left(ttl_secs: i64, expires_ms: i64, now_ms: i64) -> Duration {
     let ttl_ms = ttl_secs.saturating_mul(1000);
-    let left_ms = match seeded::is(Bug::LeaseFromStart) {
-        true => ttl_ms,
-        false => expires_ms.saturating_sub(now_ms).clamp(0, ttl_ms),
-    };
+    let left_ms = expires_ms.saturating_sub(now_ms).clamp(0, ttl_ms);
     Duration::from_millis(left_ms.unsigned_abs())
 }
 
 /// The wall clock, in milliseconds since 1970.
 pub(crate) fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX).saturating_add(seeded::clock_step_ms())
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }

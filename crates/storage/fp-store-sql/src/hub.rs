@@ -12,7 +12,6 @@ use fp_store::{Batch, Error, Event, Watcher};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use crate::seeded::{self, Bug};
 use crate::{Shared, postgres, rows};
 
 /// About how many events a batch from the ring has at most; a commit is never split.
@@ -118,10 +117,8 @@ impl Hub {
             ring.after(cursor)
         };
         let Some(last) = commits.last() else { return Found::UpToDate };
-        let wanted = |event: &&Event| {
-            event.row.revision > cursor
-                && (event.row.key.starts_with(prefix) || seeded::is(Bug::IgnoresPrefix))
-        };
+        let wanted =
+            |event: &&Event| event.row.revision > cursor && event.row.key.starts_with(prefix);
         let events = commits.iter().flat_map(|commit| &commit.events).filter(wanted);
         Found::Batch(Batch { events: events.cloned().collect(), progress: last.last })
     }
@@ -203,10 +200,9 @@ impl SqlWatcher {
         oldest: Revision,
     ) -> Result<Box<dyn Watcher>, Error> {
         let cursor = Revision(from.0 - 1).max(Revision::ZERO);
-        if cursor < oldest && !seeded::is(Bug::PassesCompaction) {
+        if cursor < oldest {
             return Err(Error::Compacted { asked: from, oldest: oldest.next() });
         }
-        let cursor = if seeded::is(Bug::ResumeSkips) { from } else { cursor };
         let head = log.hub().head.subscribe();
         Ok(Box::new(Self { log, head, prefix: prefix.into(), cursor }))
     }
@@ -228,30 +224,10 @@ impl Watcher for SqlWatcher {
                     continue;
                 }
             };
-            let batch = misdeliver(batch);
-            let again = seeded::sometimes(Bug::TellsTwice) && !batch.events.is_empty();
-            self.cursor = if again { self.cursor } else { batch.progress };
+            self.cursor = batch.progress;
             return Ok(batch);
         }
     }
-}
-
-/// What the seeded bugs of delivery make of a batch.
-fn misdeliver(mut batch: Batch) -> Batch {
-    if seeded::sometimes(Bug::LosesEvent) && !batch.events.is_empty() {
-        batch.events.remove(0);
-    }
-    if seeded::is(Bug::NoPrevious) {
-        batch.events.iter_mut().for_each(|event| event.previous = None);
-    }
-    if seeded::sometimes(Bug::ProgressAhead) {
-        batch.progress = Revision(batch.progress.0 + 3);
-    }
-    if seeded::is(Bug::SplitsTxn) && batch.events.len() > 1 {
-        batch.events.truncate(1);
-        batch.progress = batch.events[0].row.revision;
-    }
-    batch
 }
 
 fn size_bytes(event: &Event) -> usize {

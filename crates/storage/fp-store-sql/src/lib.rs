@@ -31,10 +31,6 @@ mod record;
 mod reserve;
 mod rows;
 mod schema;
-#[cfg(feature = "seeded-bugs")]
-pub mod seeded;
-#[cfg(not(feature = "seeded-bugs"))]
-mod seeded;
 mod tools;
 mod writer;
 

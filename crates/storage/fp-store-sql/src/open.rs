@@ -20,7 +20,6 @@ use crate::place::Place;
 use crate::reserve::{Reserve, reserve_index};
 use crate::rows;
 use crate::schema::{self, Unfit};
-use crate::seeded::{self, Bug};
 
 /// Before 3.51.3 a WAL reset beside a second connection could corrupt the file.
 const SQLITE_VERSION_MIN: i32 = 3_051_003;
@@ -203,8 +202,7 @@ fn set_up_writer(conn: &Connection) -> rusqlite::Result<()> {
     // Lets the file shrink (`compact::give_back`). SQLite applies this only to a new database.
     conn.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;
     conn.pragma_update_and_check(None, "journal_mode", "wal", |_| Ok(()))?;
-    let synchronous = if seeded::is(Bug::SynchronousNormal) { "NORMAL" } else { "FULL" };
-    conn.pragma_update(None, "synchronous", synchronous)?;
+    conn.pragma_update(None, "synchronous", "FULL")?;
     conn.pragma_update(None, "cache_size", -i64::from(WRITER_CACHE_KIB))?;
     // The writer checkpoints itself, because SQLite's own way swallows the error of a failed sync.
     conn.pragma_update_and_check(None, "wal_autocheckpoint", 0, |_| Ok(()))?;

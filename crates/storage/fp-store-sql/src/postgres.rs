@@ -53,7 +53,6 @@ pub use crate::postgres::snapshot::PostgresSnapshot;
 use crate::postgres::sql::Sql;
 use crate::queue::Queue;
 use crate::record::{self, LogRow, Newest, life};
-use crate::seeded::{self, Bug};
 
 /// How long a read waits for a transaction of another program that holds an older revision.
 const SETTLE_PATIENCE: Duration = Duration::from_secs(3);
@@ -340,9 +339,7 @@ impl Shared {
     async fn list(&self, query: &ListQuery<'_>) -> Result<Page, Error> {
         let at = if query.at == Revision::ZERO {
             self.hub.head()?;
-            if !seeded::is(Bug::StaleRead) {
-                self.wait_for(self.heads.newest().await?).await?;
-            }
+            self.wait_for(self.heads.newest().await?).await?;
             self.hub.head()?
         } else {
             self.readable(query.at).await?;

@@ -16,7 +16,6 @@ use rusqlite::{Connection, OptionalExtension, params};
 
 use crate::expiry::{left, wall_ms};
 use crate::record::{COMPACT_KEY, LeaseRow, LogRow, Newest, is_key, life};
-use crate::seeded::{self, Bug};
 
 /// What one snapshot reads at most before it is let go: rows returned, their bytes, and index
 /// entries looked at.
@@ -174,17 +173,7 @@ fn list_once(conn: &Connection, mut range: Range, limit: usize, mut at: At) -> R
         drop(snapshot);
         match end {
             ScanEnd::Snapshot => {}
-            ScanEnd::Range => {
-                if seeded::sometimes(Bug::ShortList) {
-                    rows.pop();
-                }
-                if seeded::sometimes(Bug::HeaderAhead) {
-                    std::thread::sleep(std::time::Duration::from_millis(10));
-                    let revision = head(conn).map_err(unread)?;
-                    return Ok(Page { rows, revision, more: false });
-                }
-                return Ok(Page { rows, revision, more: false });
-            }
+            ScanEnd::Range => return Ok(Page { rows, revision, more: false }),
             ScanEnd::Limit => return Ok(Page { rows, revision, more: true }),
         }
     }
@@ -345,7 +334,7 @@ pub(crate) fn log_page(
 ) -> Result<Batch, Error> {
     let _snapshot = conn.unchecked_transaction().map_err(unread)?;
     let oldest = compacted(conn)?;
-    if cursor < oldest && !seeded::is(Bug::PassesCompaction) {
+    if cursor < oldest {
         return Err(Error::Compacted { asked: cursor.next(), oldest: oldest.next() });
     }
     read_log(conn, prefix, cursor, last).map_err(unread)
@@ -458,7 +447,7 @@ fn readable(conn: &Connection, at: At) -> Result<Revision, Error> {
         return Err(Error::Future { asked: at, newest });
     }
     let oldest = compacted(conn)?;
-    if at < oldest && !seeded::is(Bug::ReadsCompacted) {
+    if at < oldest {
         return Err(Error::Compacted { asked: at, oldest });
     }
     Ok(at)

@@ -28,7 +28,6 @@ use crate::queue::{Gather, Queue, Write};
 use crate::readers;
 use crate::record::{Job, LeaseRow, end_of_lease};
 use crate::reserve::Reserve;
-use crate::seeded::{self, Bug};
 use crate::writer::statements::Statements;
 
 /// A checkpoint is due when the WAL has so many pages (16 MiB) ...
@@ -346,12 +345,7 @@ impl Writer<'_> {
             Err(fault) => {
                 tracing::warn!(error = %fault.unwritten(), "commit to the store");
                 for write in writes {
-                    let answer = if seeded::is(Bug::ForgetsRollback) {
-                        Ok(Outcome::Committed(vec![self.head; write.txn.ops.len()]))
-                    } else {
-                        Err(fault.unwritten())
-                    };
-                    drop(write.reply.send(answer));
+                    drop(write.reply.send(Err(fault.unwritten())));
                 }
             }
         }

@@ -9,6 +9,7 @@
 //! size we declare, and calls plain C functions. All of that is in [`shim`]; the model is safe
 //! code.
 
+mod clock;
 mod model;
 mod shim;
 
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+pub use crate::clock::step_clock;
 use crate::model::Model;
 
 /// A watched folder; forgotten when dropped.
@@ -41,6 +43,11 @@ impl Disk {
     /// While it is set, syncs fail, and what they should have made durable may be lost.
     pub fn set_sync_fails(&self, fails: bool) {
         self.model.lock().sync_fails = fails;
+    }
+
+    /// While this is set, syncs succeed without making anything durable.
+    pub fn set_skips_sync(&self, skips: bool) {
+        self.model.lock().skips_sync = skips;
     }
 
     /// From now on every write and sync fails, and nothing more becomes durable.

@@ -10,6 +10,7 @@ const SECTORS: [usize; 2] = [512, 4096];
 pub(crate) struct Model {
     pub(crate) full: bool,
     pub(crate) sync_fails: bool,
+    pub(crate) skips_sync: bool,
     pub(crate) cut: bool,
     pub(crate) n_syncs: u64,
     files: HashMap<PathBuf, File>,

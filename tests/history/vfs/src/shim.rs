@@ -238,7 +238,9 @@ unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
     if model.cut || model.sync_fails {
         return ffi::SQLITE_IOERR_FSYNC;
     }
-    model.synced(&known.path);
+    if !model.skips_sync {
+        model.synced(&known.path);
+    }
     ffi::SQLITE_OK
 }
 

@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use it::{Server, cluster, program};
+use it::{Server, program};
 use serde_json::{Value, json};
+use test_servers::postgres;
 
 const WORKSPACES: &str = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces";
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
@@ -101,7 +102,7 @@ fn a_server_moves_to_postgresql_and_back() {
 
     let file = dir.path().join("backup").display().to_string();
     let backup = done(&["backup", &from, &file]);
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let to = format!("--endpoint={url}");
     let restored = done(&["restore", &to, &file]);
     assert_eq!((&restored["keys"], &restored["revision"]), (&backup["keys"], &backup["revision"]));
@@ -175,7 +176,7 @@ fn what_is_wrong_is_said_and_leaves_nothing() {
     refused(&["backup", &to, &path("c")], 1, "does not exist, or holds no kine table");
     refused(&["compact", &from, "--revision=999999999"], 1, "is in the future, newest is");
     refused(&["stats", "--endpoint=what"], 2, "is no store");
-    let wrong = cluster::fresh_database().replace("kine:", "kine:wr0ng");
+    let wrong = postgres::fresh_database().replace("kine:", "kine:wr0ng");
     refused(&["stats", &format!("--endpoint={wrong}")], 1, "password authentication failed");
     let names = std::fs::read_dir(dir.path()).expect("read").flatten();
     let partial =

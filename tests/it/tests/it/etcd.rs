@@ -4,12 +4,13 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use it::{Server, etcd, program};
+use it::{Server, program};
 use serde_json::{Value, json};
+use test_servers::etcd;
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
-fn on(etcd: &etcd::Server, prefix: &str, root: &Path) -> Server {
+fn on(etcd: &etcd::Etcd, prefix: &str, root: &Path) -> Server {
     let flags = [format!("--etcd-servers={}", etcd.url()), format!("--etcd-prefix={prefix}")];
     Server::start_in(root, &flags.each_ref().map(String::as_str)).expect("start the server")
 }
@@ -26,7 +27,7 @@ fn get(server: &Server, name: &str) -> it::Answer {
 /// sees nothing of it.
 #[test]
 fn two_servers_start_at_once_and_a_third_beside_them() {
-    let etcd = etcd::Server::start(&[]);
+    let etcd = etcd::Etcd::start(&[]);
     let dir = tempfile::tempdir().expect("make a folder");
     let starts = [("/registry", "a"), ("registry/", "b"), ("/other", "c")];
     let [one, two, other] = std::thread::scope(|scope| {
@@ -49,7 +50,7 @@ fn two_servers_start_at_once_and_a_third_beside_them() {
 /// While etcd is away nothing is served as new and nothing ends; when it is back all goes on.
 #[test]
 fn etcd_ends_and_comes_back() {
-    let etcd = etcd::Server::start(&[]);
+    let etcd = etcd::Etcd::start(&[]);
     let dir = tempfile::tempdir().expect("make a folder");
     let server = on(&etcd, "/registry", &dir.path().join("root"));
     assert_eq!(make(&server, "before"), 201);
@@ -72,7 +73,7 @@ fn store(args: &[&str]) -> Output {
 /// The keys go from etcd to SQLite by `migrate`, and by a backup, with their revisions.
 #[test]
 fn from_etcd_to_sqlite() {
-    let etcd = etcd::Server::start(&[]);
+    let etcd = etcd::Etcd::start(&[]);
     let dir = tempfile::tempdir().expect("make a folder");
     let mut server = on(&etcd, "/registry", &dir.path().join("root"));
     assert_eq!(make(&server, "kept"), 201);
@@ -112,7 +113,7 @@ fn from_etcd_to_sqlite() {
 /// What stands in the way is said in one line.
 #[test]
 fn refused_starts() {
-    let port = free_port::free_port();
+    let port = test_servers::free_port();
     let dir = tempfile::tempdir().expect("make a folder");
     let start = std::time::Instant::now();
     let output = Command::new(program())

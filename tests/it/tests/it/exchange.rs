@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use free_port::free_port;
 use it::{PATIENCE, Server};
+use test_servers::free_port;
 
 use content::Content;
 

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use it::{PATIENCE, Server, cluster, program};
+use it::{PATIENCE, Server, program};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
+use test_servers::postgres;
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
@@ -58,7 +59,7 @@ fn not_ready(server: &Server) -> Vec<String> {
 /// While the database is away for longer than a restart takes, the server is alive, but not ready.
 #[test]
 fn a_database_that_is_away() {
-    let cluster = cluster::Cluster::start(&[]);
+    let cluster = postgres::Cluster::start(&[]);
     let store = format!("--etcd-servers={}", cluster.url("kine"));
     let server = Server::start_with(&[&store]);
     assert!(not_ready(&server).is_empty());

@@ -10,8 +10,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use it::Server;
-use it::cluster::Cluster;
 use serde_json::{Value, json};
+use test_servers::postgres::Cluster;
 
 const WORKSPACES: &str = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces";
 const LEASES: &str =

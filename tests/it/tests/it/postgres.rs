@@ -4,8 +4,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use it::{Server, cluster, program};
+use it::{Server, program};
 use serde_json::{Value, json};
+use test_servers::postgres;
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
@@ -16,7 +17,7 @@ fn on(url: &str, root: &Path) -> Server {
 /// Both make the database, the table and the content of root, and both see what either writes.
 #[test]
 fn two_servers_start_at_once_on_an_empty_database() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let dir = tempfile::tempdir().expect("make a folder");
     let roots = ["a", "b"].map(|name| dir.path().join(name));
     let [one, two] = std::thread::scope(|scope| {
@@ -36,7 +37,7 @@ fn two_servers_start_at_once_on_an_empty_database() {
 #[test]
 fn the_root_directory_holds_no_objects() {
     let dir = tempfile::tempdir().expect("make a folder");
-    let mut server = on(&cluster::fresh_database(), &dir.path().join("root"));
+    let mut server = on(&postgres::fresh_database(), &dir.path().join("root"));
     assert_eq!(server.admin("GET", CONFIGMAPS, &Value::Null).code, 200);
     let files = std::fs::read_dir(&server.root).expect("read the root").flatten();
     let mut names: Vec<_> =
@@ -49,7 +50,7 @@ fn the_root_directory_holds_no_objects() {
 /// What stands in the way is said in one line, without the password.
 #[test]
 fn refused_starts() {
-    let good = cluster::fresh_database();
+    let good = postgres::fresh_database();
     let (_, rest) = good.split_once('@').expect("user@host");
     let cases = [
         (
@@ -72,7 +73,7 @@ fn refused_starts() {
         let said = String::from_utf8_lossy(&output.stderr);
         assert_ne!(output.status.code(), Some(0), "{said}");
         assert!(said.contains(expected), "{expected}: {said}");
-        for secret in ["wr0ng", cluster::PASSWORD, "s3%3A"] {
+        for secret in ["wr0ng", postgres::PASSWORD, "s3%3A"] {
             assert!(!said.contains(secret), "{said}");
         }
     }

@@ -12,7 +12,7 @@ use super::*;
 #[tokio::test]
 async fn reads_are_never_stale() {
     const ROUNDS: usize = 100;
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let (a, b) = (open(&server).await, open(&server).await);
     let start = b.head().await.expect("head");
     let mut all = watch(&b, start.next()).await;
@@ -35,7 +35,7 @@ async fn reads_are_never_stale() {
 #[tokio::test]
 async fn peers_share_compaction() {
     const INTERVAL: Duration = Duration::from_millis(100);
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let peer =
         async || EtcdStore::open(servers(&server.url()), Some(INTERVAL)).await.expect("open");
     let (a, b) = (peer().await, peer().await);
@@ -62,7 +62,7 @@ async fn peers_share_compaction() {
 /// that could be compared, and one that came again is another.
 #[tokio::test]
 async fn a_key_that_came_and_went() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     let since = put(&store, "/r/a", "1").await;
     let unchanged = async || {
@@ -88,7 +88,7 @@ async fn a_key_that_came_and_went() {
 /// also at etcd's first revision, at which reads are served before and after.
 #[tokio::test]
 async fn what_another_has_compacted() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     let last = put(&store, "/a", "1").await;
     for at in 1..=last.0 {

@@ -15,7 +15,7 @@ use super::*;
 async fn killed_under_writes_and_a_watch() {
     const KILLS: usize = 5;
     const WRITERS: usize = 8;
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let (writing, watching) = (open(&server).await, open(&server).await);
     let mut watcher = watch(&watching, Revision(2)).await;
     let over = AtomicBool::new(false);
@@ -86,7 +86,7 @@ async fn killed_under_writes_and_a_watch() {
 #[tokio::test]
 async fn compaction_passes_a_watcher_that_stands_still() {
     const WRITES: i64 = 1500;
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     let mut stopped = watch(&store, Revision(2)).await;
     let value = "v".repeat(16 << 10);
@@ -115,7 +115,7 @@ async fn compaction_passes_a_watcher_that_stands_still() {
 /// A watch that etcd's end breaks resumes only above the compact revision.
 #[tokio::test]
 async fn compaction_while_a_watch_is_broken() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     let first = put(&store, "/a", "1").await;
     let mut broken = watch(&store, first).await;
@@ -135,7 +135,7 @@ async fn compaction_while_a_watch_is_broken() {
 /// deletes still pass.
 #[tokio::test]
 async fn a_full_etcd() {
-    let server = Server::start(&["--quota-backend-bytes=3000000"]);
+    let server = Etcd::start(&["--quota-backend-bytes=3000000"]);
     let store = open(&server).await;
     let value = "v".repeat(100 << 10);
     let (mut unknown, mut refused) = (Vec::new(), Vec::new());
@@ -169,7 +169,7 @@ async fn a_full_etcd() {
 /// What is larger than etcd takes is refused by its name; the store goes on.
 #[tokio::test]
 async fn too_large() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     for bytes in [VALUE_BYTES_MAX, VALUE_BYTES_MAX - 16] {
         let refused = write(&store, Vec::new(), set("/a", &"v".repeat(bytes))).await.unwrap_err();
@@ -182,7 +182,7 @@ async fn too_large() {
 /// Keys of one TTL share a lease, live as long as they must, and end in order, across a restart.
 #[tokio::test]
 async fn leases_across_a_restart() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let store = open(&server).await;
     let leased = |key: &str, secs| Op::Put {
         key: key.into(),

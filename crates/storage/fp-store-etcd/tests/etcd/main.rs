@@ -2,24 +2,22 @@
 //! endpoint as this store sees it.
 
 mod beside;
-mod endpoint;
 mod faults;
 mod opening;
-mod server;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use endpoint::Served;
 use fp_base::Revision;
 use fp_store::conformance::{self, events_up_to};
 use fp_store::{Compare, Error, Life, MemoryStore, Op, Outcome, Store, Txn, Watcher};
 use fp_store_etcd::{EtcdStore, Servers, TlsFiles};
 use fp_store_sql::{SqliteStore, Tuning};
 use parking_lot::Mutex;
-use server::Server;
+use test_servers::endpoint::Served;
+use test_servers::etcd::Etcd;
 
 /// The most that any single wait takes.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -30,7 +28,7 @@ fn servers(url: &str) -> Servers {
     Servers::parse(&[url], TlsFiles::default()).expect("a URL")
 }
 
-async fn open(server: &Server) -> Arc<EtcdStore> {
+async fn open(server: &Etcd) -> Arc<EtcdStore> {
     EtcdStore::open(servers(&server.url()), None).await.expect("open")
 }
 
@@ -62,7 +60,7 @@ async fn watch(store: &EtcdStore, from: Revision) -> Box<dyn Watcher> {
 async fn conforms() {
     let server = Mutex::new(None);
     conformance::run_all(async || {
-        let fresh = Server::start(&[LARGE_REQUESTS]);
+        let fresh = Etcd::start(&[LARGE_REQUESTS]);
         let store = open(&fresh).await as Arc<dyn Store>;
         // The one before is not needed any more.
         drop(server.lock().replace(fresh));
@@ -111,7 +109,7 @@ async fn the_endpoint_over_sqlite_conforms() {
 /// The first write of all is one since revision zero, also where it has revision 1.
 #[tokio::test]
 async fn unchanged_since_the_beginning() {
-    let (server, served) = (Server::start(&[]), Served::start(MemoryStore::new()));
+    let (server, served) = (Etcd::start(&[]), Served::start(MemoryStore::new()));
     let endpoint = EtcdStore::open_ferroplane_store(servers(&served.url)).await.expect("open");
     for store in [open(&server).await, endpoint] {
         for is_first in [true, false] {

@@ -99,7 +99,7 @@ async fn who_is_no_store() {
 /// The way in that tests have to a `ferroplane store` is to that alone.
 #[tokio::test]
 async fn what_is_no_ferroplane_store() {
-    let server = Server::start(&[]);
+    let server = Etcd::start(&[]);
     let opened = EtcdStore::open_ferroplane_store(servers(&server.url())).await;
     let said = opened.err().expect("it is an etcd").to_string();
     assert!(said.ends_with("it is no `ferroplane store`"), "{said}");
@@ -108,14 +108,14 @@ async fn what_is_no_ferroplane_store() {
 /// A cluster that comes up late is waited for; one that never does is named.
 #[tokio::test]
 async fn a_late_server() {
-    let server = Server::new("http", &[]);
+    let server = Etcd::new("http", &[]);
     let late = async {
         tokio::time::sleep(Duration::from_secs(2)).await;
         server.up();
     };
     let (store, ()) = tokio::join!(EtcdStore::open(servers(&server.url()), None), late);
     put(&store.expect("open"), "/a", "1").await;
-    let port = free_port::free_port();
+    let port = test_servers::free_port();
     let never = refusal(servers(&format!("http://127.0.0.1:{port}"))).await;
     assert!(never.starts_with("URL cannot be used: URL: Connection refused"), "{never}");
 }
@@ -123,8 +123,8 @@ async fn a_late_server() {
 /// The first of several members that answers is used, and another when it is gone.
 #[tokio::test]
 async fn several_members() {
-    let server = Server::start(&[]);
-    let nobody = format!("http://127.0.0.1:{}", free_port::free_port());
+    let server = Etcd::start(&[]);
+    let nobody = format!("http://127.0.0.1:{}", test_servers::free_port());
     let both = Servers::parse(&[&nobody, &server.url()], TlsFiles::default()).expect("URLs");
     let store = EtcdStore::open(both, None).await.expect("open");
     put(&store, "/a", "1").await;
@@ -171,7 +171,7 @@ async fn tls_with_a_client_certificate() {
     let client = pki.write(folder.path(), "client");
     let other = stranger.write(folder.path(), "other");
     let path = |path: &Option<std::path::PathBuf>| path.clone().expect("set").display().to_string();
-    let server = Server::new(
+    let server = Etcd::new(
         "https",
         &[
             &format!("--cert-file={}", path(&serving.certificate)),

@@ -28,7 +28,6 @@ use crate::postgres::writer::finish::{Granted, after_commit, finish};
 use crate::postgres::{Shared, bound, log_row, newest, range_end};
 use crate::queue::{Gather, Write};
 use crate::record::{self, Job, LeaseRow, end_of_lease};
-use crate::seeded::{self, Bug};
 
 /// Polls when nobody has written beside us lately ...
 const POLL_IDLE: Duration = Duration::from_millis(500);
@@ -248,12 +247,7 @@ impl Writer {
             Err(Fault::Unknown(why)) => {
                 tracing::warn!(error = why, "lost the answer to a commit");
                 for write in writes {
-                    let answer = if seeded::is(Bug::UnknownIsConflict) {
-                        Ok(Outcome::Failed(vec![None; write.txn.compares.len()]))
-                    } else {
-                        Err(Error::Unknown(Some(why.clone().into())))
-                    };
-                    drop(write.reply.send(answer));
+                    drop(write.reply.send(Err(Error::Unknown(Some(why.clone().into())))));
                 }
             }
         }

@@ -12,7 +12,6 @@ use rusqlite::{Connection, OptionalExtension, Statement, params};
 
 use crate::record::{COMPACT_KEY, Job, LeaseRow, Newest, is_key};
 use crate::rows;
-use crate::seeded::{self, Bug};
 use crate::writer::Effects;
 
 /// The statements of a write, prepared once.
@@ -76,9 +75,6 @@ impl<'c> Statements<'c> {
         Job { txn, unrenewed }: Job<'_>,
         effects: &mut Effects,
     ) -> rusqlite::Result<Outcome> {
-        if let Some(outcome) = self.misdecide(txn, effects)? {
-            return Ok(outcome);
-        }
         if !self.all_hold(txn, unrenewed)? {
             let rows = txn.compares.iter().map(|compare| {
                 let Some(key) = compare.key() else { return Ok(None) };
@@ -90,7 +86,6 @@ impl<'c> Statements<'c> {
         for op in &txn.ops {
             match op {
                 Op::Put { key, value, life } => {
-                    let key = misdirect(key, txn);
                     revisions.extend(self.write(key, Some((value, *life)), effects)?);
                 }
                 Op::Delete { key } => revisions.extend(self.write(key, None, effects)?),
@@ -114,27 +109,6 @@ impl<'c> Statements<'c> {
             self.insert_span.execute([first.0, last.0])?;
         }
         Ok(Outcome::Committed(revisions))
-    }
-
-    /// What the seeded bugs of deciding answer.
-    fn misdecide(&mut self, txn: &Txn, effects: &Effects) -> rusqlite::Result<Option<Outcome>> {
-        let bugs = [Bug::AbsentDeleteSucceeds, Bug::AcknowledgedNoOp];
-        if !bugs.into_iter().any(seeded::is) {
-            return Ok(None);
-        }
-        Ok(match (&txn.ops[..], &txn.compares[..]) {
-            ([Op::Delete { key }], [Compare::At(..)])
-                if seeded::is(Bug::AbsentDeleteSucceeds) && self.live_at(key)?.is_none() =>
-            {
-                Some(Outcome::Committed(Vec::new()))
-            }
-            ([Op::Put { key, .. }], [])
-                if seeded::is(Bug::AcknowledgedNoOp) && self.live_at(key)?.is_some() =>
-            {
-                Some(Outcome::Committed(vec![effects.head]))
-            }
-            _ => None,
-        })
     }
 
     fn all_hold(&mut self, txn: &Txn, unrenewed: Option<(LeaseId, i64)>) -> rusqlite::Result<bool> {
@@ -202,9 +176,7 @@ impl<'c> Statements<'c> {
         let event = match (put, live) {
             (Some((value, life)), live) => {
                 let created = live.as_ref().map_or(revision, |live| live.created);
-                let was_there =
-                    live.is_some() || (previous_id != 0 && seeded::is(Bug::IsCreateWrong));
-                let kind = if was_there { EventKind::Updated } else { EventKind::Created };
+                let kind = if live.is_some() { EventKind::Updated } else { EventKind::Created };
                 let row = Row { key: key.clone(), value: value.clone(), revision, created, life };
                 let previous_revision =
                     live.as_ref().map_or(Revision::ZERO, |_| Revision(previous_id));
@@ -277,10 +249,4 @@ impl<'c> Statements<'c> {
             Txn { compares, ops: vec![Op::Delete { key }] }
         }))
     }
-}
-
-/// The key that a put of `key` is written to.
-fn misdirect<'t>(key: &'t Key, txn: &'t Txn) -> &'t Key {
-    let compared = txn.compares.first().and_then(Compare::key);
-    compared.filter(|_| seeded::is(Bug::WritesCompareKey)).unwrap_or(key)
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use expect_test::expect;
 use fp_base::Revision;
 use fp_store::{CachedStore, Compare, ListQuery, Outcome, Store, Txn};
+use test_servers::postgres;
 use tokio_postgres::Client;
 
-use crate::{cluster, events_up_to, listed, open, pair, put, raw, set, shown, watch};
+use crate::{events_up_to, listed, open, pair, put, raw, set, shown, watch};
 
 /// kine's insert of a new key.
 const INSERT: &str = "INSERT INTO kine (name, created, deleted, create_revision, prev_revision, \
@@ -38,7 +39,7 @@ async fn increment(store: &dyn Store) {
 async fn two_stores_are_one() {
     const N_TASKS: usize = 8;
     const N_EACH: usize = 25;
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let stores = [open(&url).await, open(&url).await];
     let start = put(&stores[0], "/n", "0").await;
     let mut tasks = Vec::new();
@@ -67,13 +68,13 @@ async fn two_stores_are_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_are_linearizable() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     pair::histories_are_linearizable([open(&url).await, open(&url).await]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn histories_through_caches_are_linearizable() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let cached = |store| CachedStore::new(store, 64 << 20) as Arc<dyn Store>;
     let stores = [cached(open(&url).await), cached(open(&url).await)];
     pair::histories_are_linearizable(stores).await;
@@ -83,7 +84,7 @@ async fn histories_through_caches_are_linearizable() {
 /// how many are tried.
 #[tokio::test]
 async fn reads_are_never_stale() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let (one, two) = (open(&url).await, open(&url).await);
     let tries = std::env::var("STALE_READS").ok().map_or(300, |n| n.parse().expect("a number"));
     for i in 0..tries {
@@ -98,7 +99,7 @@ async fn reads_are_never_stale() {
 /// A writer stands still with an id in its hands: nothing above it is shown, and nothing is lost.
 #[tokio::test]
 async fn a_stalled_writer_is_waited_for() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&store, start.next()).await;
@@ -123,7 +124,7 @@ async fn a_stalled_writer_is_waited_for() {
 /// The same with a list: it is of a revision below which nothing comes.
 #[tokio::test]
 async fn a_list_is_of_a_settled_revision() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let stalled = raw(&url).await;
@@ -151,7 +152,7 @@ async fn a_list_is_of_a_settled_revision() {
 /// A transaction that is prepared has no process; it may still commit.
 #[tokio::test]
 async fn a_prepared_transaction_is_waited_for() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&store, start.next()).await;
@@ -174,7 +175,7 @@ async fn a_prepared_transaction_is_waited_for() {
 /// holds no id, is not waited for.
 #[tokio::test]
 async fn unused_ids_are_passed_at_once() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&store, start.next()).await;
@@ -204,7 +205,7 @@ async fn unused_ids_are_passed_at_once() {
 /// A kine that is at the same key is faster: our write comes after it.
 #[tokio::test]
 async fn a_rival_for_one_key_is_seen() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/a", "1").await;
     let mut watcher = watch(&store, start.next()).await;
@@ -231,7 +232,7 @@ async fn a_rival_for_one_key_is_seen() {
 /// What kine writes beside us is told though nobody writes through us, and its lease ends.
 #[tokio::test]
 async fn a_row_written_beside_us_is_told() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&store, start.next()).await;
@@ -252,7 +253,7 @@ async fn a_row_written_beside_us_is_told() {
 /// watcher is told that history is gone, not the part of it that is left.
 #[tokio::test]
 async fn what_compaction_took_is_not_passed_over() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&store, start.next()).await;

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use fp_base::Revision;
 use fp_store::{Error, Store};
 use fp_store_sql::PostgresStore;
+use test_servers::postgres::{self, Cluster};
+use test_servers::proxy::Proxy;
 
-use crate::cluster::{self, Cluster};
-use crate::proxy::Proxy;
 use crate::{PATIENCE, dsn, events_up_to, open, put, raw, try_put, tuning, watch};
 
 /// The first write that is not refused.
@@ -73,8 +73,8 @@ async fn a_crash_of_the_server_loses_nothing() {
 /// The answer to a COMMIT is lost: the outcome is unknown, and the watch tells the truth once.
 #[tokio::test]
 async fn a_lost_answer_is_unknown() {
-    let url = cluster::fresh_database();
-    let port = cluster::shared().port;
+    let url = postgres::fresh_database();
+    let port = postgres::shared().port;
     let proxy = Proxy::start(port).await;
     let store = open(&url.replace(&format!(":{port}/"), &format!(":{}/", proxy.port))).await;
     let start = put(&store, "/a", "0").await;
@@ -100,7 +100,7 @@ async fn a_lost_answer_is_unknown() {
 /// Sessions are ended over and over while two stores write: all that is acknowledged is there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sessions_may_end_at_any_time() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let stores = [open(&url).await, open(&url).await];
     let start = put(&stores[0], "/start", "").await;
     let mut watchers =
@@ -200,7 +200,7 @@ async fn a_standby_is_never_used() {
 /// be given out twice.
 #[tokio::test]
 async fn lost_writes_end_the_store() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     put(&store, "/a", "1").await;
     put(&store, "/a", "2").await;

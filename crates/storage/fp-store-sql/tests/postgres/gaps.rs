@@ -8,10 +8,11 @@ use std::time::Duration;
 use fp_base::Revision;
 use fp_store::Watcher;
 use parking_lot::Mutex;
+use test_servers::postgres;
 use tokio::time::{Instant, interval, sleep, timeout};
 
 use crate::beside::{execute, insert};
-use crate::{PATIENCE, cluster, open, put, raw, watch};
+use crate::{PATIENCE, open, put, raw, watch};
 
 /// 500 writes a second of all together.
 const OURS: usize = 4;
@@ -28,7 +29,7 @@ type Written = Arc<Mutex<HashMap<String, Instant>>>;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gaps_lose_nothing_and_hold_up_little() {
     let secs = std::env::var("GAP_SECS").ok().map_or(3, |n| n.parse().expect("a number"));
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let (store, other) = (open(&url).await, open(&url).await);
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&other, start.next()).await;

@@ -1,7 +1,5 @@
 //! The PostgreSQL store on a real server: conformance, several servers, kine's rows, faults.
 
-#[allow(dead_code, reason = "the integration tests share this file and use the rest")]
-mod cluster;
 #[path = "../shared/pair.rs"]
 mod pair;
 
@@ -9,7 +7,6 @@ mod beside;
 mod faults;
 mod gaps;
 mod opening;
-mod proxy;
 mod tools;
 
 use std::sync::Arc;
@@ -20,6 +17,7 @@ use fp_base::Revision;
 use fp_store::conformance::{self, events_up_to};
 use fp_store::{Error, Event, EventKind, Life, ListQuery, Op, Outcome, Store, Txn, Watcher};
 use fp_store_sql::{Dsn, PostgresStore, TlsFiles, Tuning};
+use test_servers::postgres;
 use tokio_postgres::{Client, NoTls};
 
 use crate::pair::Pair;
@@ -100,7 +98,7 @@ fn shown(events: &[Event], start: Revision) -> String {
 
 async fn conforms(ring_bytes_max: usize) {
     conformance::run_all(async || {
-        let url = cluster::fresh_database();
+        let url = postgres::fresh_database();
         PostgresStore::open(dsn(&url), tuning(ring_bytes_max)).await.expect("open")
             as Arc<dyn Store>
     })
@@ -116,7 +114,7 @@ async fn conforms_from_the_ring() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conforms_by_turns() {
     conformance::run_all(async || {
-        let url = cluster::fresh_database();
+        let url = postgres::fresh_database();
         let (one, two) = (open(&url).await, open(&url).await);
         Pair::new([one, two]) as Arc<dyn Store>
     })

@@ -4,8 +4,8 @@ use expect_test::expect;
 use fp_base::Revision;
 use fp_store::Store;
 use fp_store_sql::{Dsn, PostgresStore, TlsFiles};
+use test_servers::postgres::{self, Cluster};
 
-use crate::cluster::{self, Cluster};
 use crate::{dsn, events_up_to, listed, open, put, raw, shown, tuning, watch};
 
 /// kine's schema (`pkg/drivers/pgsql/pgsql.go`), one statement a line.
@@ -67,7 +67,7 @@ async fn refused(url: &str, tls: TlsFiles) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn servers_that_start_at_once_all_come_up() {
     for _ in 0..3 {
-        let url = cluster::fresh_database();
+        let url = postgres::fresh_database();
         let opens = (0..4).map(|_| {
             let url = url.clone();
             tokio::spawn(async move { open(&url).await })
@@ -87,7 +87,7 @@ async fn servers_that_start_at_once_all_come_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kine_that_starts_at_once_is_no_hindrance() {
     for _ in 0..5 {
-        let url = cluster::fresh_database();
+        let url = postgres::fresh_database();
         made(&url, &[]).await;
         let kine = raw(&url).await;
         let kine = tokio::spawn(async move {
@@ -106,7 +106,7 @@ async fn a_kine_that_starts_at_once_is_no_hindrance() {
 
 #[tokio::test]
 async fn a_database_of_kines_is_read() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     made(&url, &[&SCHEMA[..], &[ROWS]].concat()).await;
     let store = open(&url).await;
     let head = store.head().await.expect("head");
@@ -152,7 +152,7 @@ async fn an_older_table_is_brought_up_to_date() {
          value bytea, old_value bytea)";
     let rows = "INSERT INTO kine (name, created, deleted, create_revision, prev_revision, lease, \
          value) SELECT name, 1, 0, 0, 0, 0, '' FROM unnest(ARRAY['/b', '/B', '/a', '/-']) AS name";
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     made(&url, &[old, rows]).await;
     let store = open(&url).await;
     expect![[r#"
@@ -180,7 +180,7 @@ async fn unknown_tables_are_refused() {
         ),
     ];
     for (sql, expected) in cases {
-        let url = cluster::fresh_database();
+        let url = postgres::fresh_database();
         made(&url, &[sql]).await;
         assert_eq!(refused(&url, TlsFiles::default()).await, expected);
     }

@@ -64,7 +64,7 @@ async fn round_trip(keys: BTreeMap<String, Vec<(Vec<u8>, u32)>>) {
     }
     let before = content(&*store).await;
     // The server runs on: a snapshot needs no lock of its.
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     sqlite_to_postgres(&one, &url).await.expect("copy");
     let (faults, _, n_live) = PostgresSnapshot::open(dsn(&url))
         .await
@@ -133,7 +133,7 @@ async fn what_is_not_empty_is_left_alone() {
     let txn = Txn { compares: Vec::new(), ops: vec![set("/a", "b")] };
     store.commit(txn).await.expect("commit");
     store.close().await;
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     sqlite_to_postgres(&path, &url).await.expect("copy");
     let refused = [
         sqlite_to_postgres(&path, &url).await.expect_err("refused"),
@@ -158,7 +158,7 @@ async fn half_a_load_is_none() {
         created: Revision(7),
         life: Life::Forever,
     };
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let mut sqlite = SqliteLoad::begin(&path).expect("begin");
     sqlite.rows(std::slice::from_ref(&row)).expect("write");
     drop(sqlite);
@@ -174,7 +174,7 @@ async fn half_a_load_is_none() {
 /// A damaged store: each fault is named with its row.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn faults_of_a_store_are_named() {
-    let url = cluster::fresh_database();
+    let url = postgres::fresh_database();
     let store = open(&url).await;
     for (key, value) in [("/a", "1"), ("/a", "2"), ("/b", "3"), ("/b", "4")] {
         put(&store, key, value).await;

@@ -90,7 +90,7 @@ impl Caddy {
         let (cert, key) = (folder.join("cert.pem"), folder.join("key.pem"));
         std::fs::write(&cert, made.cert.pem()).expect("write the certificate");
         std::fs::write(&key, made.signing_key.serialize_pem()).expect("write the key");
-        let port = free_port::free_port();
+        let port = test_servers::free_port();
         let url = format!("https://127.0.0.1:{port}");
         let log = std::fs::File::create(folder.join("log")).expect("make a log");
         let child = Command::new(program)

@@ -175,7 +175,7 @@ fn workspaces_come_and_go() {
 #[test]
 #[ignore = "make scale"]
 fn start_with_many_workspaces() {
-    let (dir, port) = (tempfile::tempdir().expect("make a folder"), free_port::free_port());
+    let (dir, port) = (tempfile::tempdir().expect("make a folder"), test_servers::free_port());
     let start = || Server::start_on(&dir.path().join("root"), port, &[]).expect("start");
     let mut server = start();
     create_workspaces(&server, 20_000);

@@ -23,7 +23,7 @@ impl Rig {
         let dir = tempfile::tempdir().expect("make a folder");
         std::fs::create_dir(dir.path().join("store")).expect("make a folder");
         let store = match std::env::var("STORE").as_deref() {
-            Ok("postgres") => it::cluster::fresh_database(),
+            Ok("postgres") => test_servers::postgres::fresh_database(),
             _ => format!("sqlite://{}/store/state.db", dir.path().display()),
         };
         let front = Front::start(&dir.path().join("front"));

@@ -3,7 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use it::cluster::Cluster;
+use test_servers::postgres::Cluster;
 
 use super::rig::Rig;
 
@@ -29,7 +29,8 @@ fn a_database_that_restarts_stops_no_roll() {
 fn the_password_is_in_no_command_line() {
     let rig = Rig::start();
     let file = rig.dir().join("password");
-    let (store, password) = fp_roll::config::split_password(&it::cluster::fresh_database());
+    let (store, password) =
+        fp_roll::config::split_password(&test_servers::postgres::fresh_database());
     let (store, password) = (format!("--store={store}"), password.expect("it has one"));
     std::fs::write(&file, format!("{password}\n")).expect("write");
     rig.roll_ok(&[&store, &format!("--store-password-file={}", file.display())]);

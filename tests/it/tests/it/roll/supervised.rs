@@ -20,7 +20,7 @@ impl Host {
         let mut rig = Rig::start();
         rig.front.kill();
         std::fs::remove_dir(rig.dir().join("store")).expect("the first roll creates it");
-        let listen = format!("127.0.0.1:{}", free_port::free_port());
+        let listen = format!("127.0.0.1:{}", test_servers::free_port());
         let mut host = Self { units: Vec::new(), listen, rig };
         host.boot();
         let rest = [&*host.rig.store_flag(), "--", "--leader-election-lease-duration=3600s"];

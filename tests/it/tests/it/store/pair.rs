@@ -57,5 +57,5 @@ fn two_stores_on_one_fresh_file_both_come_up() {
 
 #[test]
 fn two_stores_on_one_fresh_database_both_come_up() {
-    check(it::cluster::fresh_database);
+    check(test_servers::postgres::fresh_database);
 }

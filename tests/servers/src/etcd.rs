@@ -10,11 +10,13 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use free_port::free_port;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::free_port;
 
 static N_FOLDERS: AtomicU64 = AtomicU64::new(0);
 
-pub struct Server {
+pub struct Etcd {
     folder: PathBuf,
     scheme: &'static str,
     port: u16,
@@ -24,7 +26,7 @@ pub struct Server {
     shell: Mutex<Option<Child>>,
 }
 
-impl Server {
+impl Etcd {
     /// A server that is up, or will soon be.
     pub fn start(flags: &[&str]) -> Self {
         let server = Self::new("http", flags);
@@ -84,12 +86,19 @@ impl Server {
         }
     }
 
+    /// Sends a signal to the server and its shell.
+    pub fn signal(&self, signal: Signal) -> std::io::Result<()> {
+        let shell =
+            self.lock().as_ref().map(Pid::from_child).ok_or(std::io::ErrorKind::NotFound)?;
+        Ok(kill_process_group(shell, signal)?)
+    }
+
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<Child>> {
         self.shell.lock().expect("nobody panics with it")
     }
 }
 
-impl Drop for Server {
+impl Drop for Etcd {
     fn drop(&mut self) {
         self.down();
         // What is left in a folder for temporary files does no harm.

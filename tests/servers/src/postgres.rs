@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use free_port::free_port;
+use crate::free_port;
 
 pub const PASSWORD: &str = "s3:cr@t";
 const PASSWORD_IN_URL: &str = "s3%3Acr%40t";
