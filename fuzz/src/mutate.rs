@@ -1,42 +1,20 @@
 //! Makes inputs of seeds: the seeds as they are first, then changed ones.
 
 mod bytes;
+mod choices;
 mod text;
 mod tree;
 
 use fastrand::Rng;
 use fp_object::{Value, json};
 
+pub use self::choices::INPUT_BYTES_MAX;
 use crate::Shape;
 
-/// The largest input, in bytes: seeds above it are left out, changes above it undone.
-pub const INPUT_BYTES_MAX: usize = 64 << 10;
 /// How many changes make one input, at most.
 const CHANGES_MAX: usize = 8;
 /// What tells the random numbers of neighbouring inputs apart: 2^64 over the golden ratio.
 const STRIDE: u64 = 0x9e37_79b9_7f4a_7c15;
-
-/// Numbers that are at an edge of something.
-const NUMBERS: [&str; 18] = [
-    "0",
-    "-0",
-    "1",
-    "-1",
-    "127",
-    "128",
-    "255",
-    "256",
-    "65536",
-    "2147483648",
-    "-2147483649",
-    "9007199254740993",
-    "9223372036854775807",
-    "9223372036854775808",
-    "-9223372036854775808",
-    "18446744073709551616",
-    "1e308",
-    "4.9e-324",
-];
 
 pub struct Mutator {
     shape: Shape,
@@ -92,27 +70,6 @@ impl Mutator {
 
 fn parsed(seed: &[u8]) -> Value {
     json::decode_value(seed).expect("a seed of JSON is JSON").0
-}
-
-/// A range inside `..len`, mostly short; empty only when `len` is 0.
-fn range(len: usize, rng: &mut Rng) -> std::ops::Range<usize> {
-    if len == 0 {
-        return 0..0;
-    }
-    let from = rng.usize(..len);
-    let longest = if rng.u8(..16) == 0 { len - from } else { (len - from).min(8) };
-    from..from + rng.usize(1..=longest)
-}
-
-/// How often something of `size` bytes is repeated: mostly a few times, sometimes more often than
-/// is decent, never beyond what an input may have.
-fn repeats(size: usize, rng: &mut Rng) -> usize {
-    let n = match rng.u8(..64) {
-        0 => rng.usize(1_000..3_000),
-        1..=5 => rng.usize(16..300),
-        _ => rng.usize(1..6),
-    };
-    n.min(INPUT_BYTES_MAX / size.max(1))
 }
 
 #[cfg(test)]

@@ -4,11 +4,10 @@ mod apply;
 mod bodies;
 mod cel;
 mod crd;
+mod input;
 mod patches;
 mod protobuf;
 mod texts;
-
-use fp_object::{Object, Value, json};
 
 use crate::Target;
 
@@ -35,16 +34,3 @@ pub const ALL: [Target; 20] = [
     apply::MANAGED_FIELDS,
     apply::APPLY,
 ];
-
-/// The members that an input of JSON has; what has them not is no input of that target.
-fn parts(input: &[u8]) -> Option<Object> {
-    json::decode(input).ok().map(|decoded| decoded.object)
-}
-
-fn object(parts: &Object, key: &str) -> Option<Object> {
-    parts.get(key).and_then(Value::as_object).cloned()
-}
-
-fn text<'a>(parts: &'a Object, key: &str) -> &'a str {
-    parts.get(key).and_then(Value::as_str).unwrap_or("")
-}

@@ -5,8 +5,10 @@
 //! those switch on. Lists long files and functions as places to look
 //! at, and fails nothing for them.
 
+mod cycles;
 mod floors;
-mod modules;
+mod imports;
+mod sources;
 
 use std::path::{Path, PathBuf};
 
@@ -23,9 +25,10 @@ fn tidy() -> Result<()> {
     let root = root()?;
     let metadata = floors::metadata(&root)?;
     let mut faults = floors::check(&metadata, &root)?;
-    let sources = modules::sources(&root)?;
-    faults.extend(modules::check(&sources));
-    for place in modules::long(&sources) {
+    let sources = sources::sources(&root)?;
+    faults.extend(sources::check(&sources));
+    faults.extend(cycles::check(&sources)?);
+    for place in sources::long(&sources) {
         println!("look at {place}");
     }
     if faults.is_empty() {

@@ -16,8 +16,8 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::flags::{Error, Given};
 use crate::leading::Leading;
+use crate::options::shutdown::Ending;
 
 /// With `--shutdown-send-retry-after`, how long connections have at the end, when nothing is in
 /// flight any more.
@@ -30,51 +30,6 @@ const AUDIT_FLUSH_MAX: Duration = Duration::from_secs(10);
 
 /// How long the controllers may take to finish what they are doing.
 const CONTROLLERS_END_MAX: Duration = Duration::from_secs(30);
-
-/// The longest that any step may be asked to take.
-const STEP_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// How the server ends.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Ending {
-    /// How long everything is served as before, but not ready.
-    delay: Duration,
-    /// After it, new requests get 429 until those in flight are done.
-    send_retry_after: bool,
-    /// Over how long watches end; zero: the server's own choice.
-    watch_grace: Duration,
-    /// How long idle HTTP/1 connections are kept.
-    idle_connections: Duration,
-}
-
-impl Ending {
-    pub fn from_flags(given: &Given<'_>) -> Result<Self, Error> {
-        let duration = |flag| match given.duration(flag, Duration::ZERO)? {
-            long if long > STEP_MAX => {
-                let text = given.set(flag).unwrap_or_default();
-                Err(Error::value(flag, text, "is longer than a day"))
-            }
-            duration => Ok(duration),
-        };
-        Ok(Self {
-            delay: duration("shutdown-delay-duration")?,
-            send_retry_after: given.bool("shutdown-send-retry-after", false)?,
-            watch_grace: duration("shutdown-watch-termination-grace-period")?,
-            idle_connections: duration("shutdown-idle-connections")?,
-        })
-    }
-
-    /// Whether idle connections are left to their clients. New connections already go to another
-    /// server then, so `/readyz` keeps passing on the old ones.
-    pub fn leaves_idle_connections(&self) -> bool {
-        !self.idle_connections.is_zero()
-    }
-
-    /// The longest that what is in flight takes: a request its time, watches theirs.
-    fn in_flight_max(&self) -> Duration {
-        fp_http::DEADLINE + self.watch_grace
-    }
-}
 
 /// What runs, in the order in which it ends.
 pub struct Running {

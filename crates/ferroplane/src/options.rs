@@ -1,17 +1,19 @@
 //! What `start` was asked for, checked: every later step reads this, never a flag.
 
+pub mod shutdown;
+
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use fp_kcp::admission::sizes::SizeLimits;
+use fp_kcp::admission::counts::SizeLimits;
 use fp_net::dial::{Network, NotANetwork};
 use fp_store_etcd::Servers;
 use fp_store_sql::{Dsn, TlsFiles, shown_dsn};
 use fp_verbs::fairness::{self, Limits};
 
+use self::shutdown::Ending;
 use crate::audit::AuditOptions;
-use crate::ending::Ending;
 use crate::flags::{Error, Given};
 use crate::{gates, guards, machine};
 

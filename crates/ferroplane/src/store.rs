@@ -1,5 +1,6 @@
 //! `ferroplane store`: an etcd v3 endpoint over a store, in kine's place.
 
+pub mod command;
 mod flags;
 mod options;
 mod tools;
@@ -17,14 +18,13 @@ use fp_store::{CachedStore, MemoryStore, Store};
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
 use tracing::{info, warn};
 
+pub use self::command::command;
+pub use self::flags::Given;
+pub use self::options::Options;
+use self::options::{Backend, Listen, MetricsListen, TlsFiles};
+pub use self::tools::run as run_tool;
 use crate::ending::stop_signals;
 use crate::keys;
-
-pub use flags::{Given, command};
-pub use options::Options;
-pub use tools::run as run_tool;
-
-use options::{Backend, Listen, MetricsListen, TlsFiles};
 
 /// How long requests in flight are waited for when the server ends.
 const DRAIN: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::{NUMBERS, range, repeats};
+use super::choices::{NUMBERS, range, repeats};
 
 /// Bytes that mean something to one format or another: ends of varints, of UTF-8, brackets.
 const BYTES: [u8; 12] = [0, 1, 0x7f, 0x80, 0xc0, 0xed, 0xff, b'"', b'\\', b'{', b'[', b'\n'];

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::{NUMBERS, range, repeats};
+use super::choices::{NUMBERS, range, repeats};
 
 /// Characters that are more than they seem.
 const ODD: [&str; 10] =

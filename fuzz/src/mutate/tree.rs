@@ -1,10 +1,12 @@
 //! Changes JSON as a tree.
 
 use fastrand::Rng;
-use fp_object::{Object, Value, json::length};
+use fp_object::json::length;
+use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::{NUMBERS, repeats, text};
+use super::choices::{NUMBERS, repeats};
+use super::text;
 
 /// The deepest that one change nests: with the rest of an input it stays readable.
 const NEST_MAX: usize = 2_000;

@@ -7,7 +7,7 @@ use fp_object::{Object, Value};
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use super::{object, parts, text};
+use super::input::{object, parts, text};
 use crate::{Shape, Target, seeds};
 
 const STEPS: &str = "tests/oracle/apply/steps.jsonl";

@@ -4,7 +4,8 @@ use std::sync::LazyLock;
 
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
-use fp_cel::program::{COST_PER_CALL_MAX, Effort, Env, Limits};
+use fp_cel::limits::{COST_PER_CALL_MAX, Limits};
+use fp_cel::program::{Effort, Env};
 use fp_cel::value::read_any;
 use fp_cel::{Program, Type};
 use fp_object::Value;

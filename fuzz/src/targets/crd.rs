@@ -5,7 +5,7 @@ use fp_schema::structural::Structural;
 use fp_schema::{Origin, Segment, Sub, crd, from_crd};
 use serde_json::json;
 
-use super::{object, parts};
+use super::input::{object, parts};
 use crate::{Shape, Target, seeds};
 
 /// Keywords of schemas and what stands behind them.

@@ -4,7 +4,7 @@ use fp_object::{Object, Value, json, patch, proto};
 use fp_schema::structural::Structural;
 use serde_json::json;
 
-use super::{object, parts, text};
+use super::input::{object, parts, text};
 use crate::{Shape, Target, seeds};
 
 const WORDS: &[&str] = &[

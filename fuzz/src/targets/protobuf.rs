@@ -8,7 +8,7 @@ use fp_object::Value;
 use fp_object::proto::{self, Message};
 use serde_json::json;
 
-use super::{object, parts};
+use super::input::{object, parts};
 use crate::{Shape, Target, seeds};
 
 /// The lists hold the kinds.

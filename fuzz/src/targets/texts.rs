@@ -2,15 +2,14 @@
 
 use std::borrow::Cow;
 
-use fp_object::Budget;
 use fp_object::go::{netip, regexp, url as go_url};
 use fp_object::jsonpath::{self, JsonPath};
 use fp_object::quantity::Quantity;
 use fp_object::selector::{FieldSelector, LabelSelector};
-use fp_object::{names, strfmt, time};
+use fp_object::{Budget, names, strfmt, time};
 use serde_json::json;
 
-use super::{parts, text};
+use super::input::{parts, text};
 use crate::{Shape, Target, seeds};
 
 fn with_hostile(texts: &[&str]) -> Vec<Vec<u8>> {

@@ -1,59 +1,17 @@
 //! A watcher's place in a table's changes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::Ordering;
 
 use fp_base::{ClusterScope, Revision};
-use tokio::sync::Notify;
 
-use crate::Change;
-use crate::table::{Behind, Table};
+use crate::subscription::Slot;
+use crate::table::{Behind, Query, State, Table};
+use crate::{Change, Entry};
 
 /// About how large the objects are that a watcher gets at once, so that one whose client does not
 /// read holds little. A step ends where a revision does, and has one object at least.
 pub const STEP_BYTES: usize = 16 << 10;
-
-/// What the feeder knows of a watcher. It is touched only for changes that the watcher wants.
-pub(crate) struct Slot {
-    namespace: Option<Box<str>>,
-    /// The first revision the watcher has not seen; 0: it has seen all. Set under the table's
-    /// write lock, cleared by the watcher under its read lock.
-    unseen: AtomicI64,
-    notify: Notify,
-}
-
-impl Slot {
-    pub fn new(namespace: Option<&str>) -> Self {
-        Self {
-            namespace: namespace.map(Into::into),
-            unseen: AtomicI64::new(0),
-            notify: Notify::new(),
-        }
-    }
-
-    /// Differs from that of every other slot.
-    pub fn id(self: &Arc<Self>) -> usize {
-        Arc::as_ptr(self).addr()
-    }
-
-    pub fn wants(&self, namespace: &str) -> bool {
-        self.namespace.as_deref().is_none_or(|own| own == namespace)
-    }
-
-    /// Notes a change. True: it is the first one not seen, the watcher is to be woken.
-    pub fn mark(&self, revision: Revision) -> bool {
-        self.unseen.compare_exchange(0, revision.0, Ordering::Relaxed, Ordering::Relaxed).is_ok()
-    }
-
-    /// Changes up to `revision` are lost to the watcher.
-    pub fn mark_lost(&self, revision: Revision) {
-        self.unseen.store(revision.0, Ordering::Relaxed);
-    }
-
-    pub fn wake(&self) {
-        self.notify.notify_one();
-    }
-}
 
 /// Follows one table's changes in one cluster, or in all. Dropping it ends it.
 pub struct Cursor {
@@ -151,5 +109,62 @@ impl Drop for Cursor {
                 }
             }
         }
+    }
+}
+
+impl Table {
+    /// Follows the changes after `after`.
+    pub fn watch(
+        self: &Arc<Self>,
+        scope: &ClusterScope,
+        namespace: Option<&str>,
+        after: Revision,
+    ) -> Result<Cursor, Behind> {
+        let mut state = self.state.write();
+        let floor = state.ring.floor();
+        if after < floor {
+            return Err(Behind { floor });
+        }
+        Ok(self.cursor(&mut state, scope, namespace, after))
+    }
+
+    /// Everything that exists, in key order, and a cursor over the changes from then on.
+    pub fn snapshot(
+        self: &Arc<Self>,
+        scope: &ClusterScope,
+        namespace: Option<&str>,
+    ) -> (Vec<Arc<Entry>>, Cursor) {
+        let mut state = self.state.write();
+        let query = Query { scope, namespace, start_after: None, limit: 0, filter: None };
+        let entries = state.range(&query).cloned().collect();
+        let revision = self.known(&state);
+        (entries, self.cursor(&mut state, scope, namespace, revision))
+    }
+
+    fn cursor(
+        self: &Arc<Self>,
+        state: &mut State,
+        scope: &ClusterScope,
+        namespace: Option<&str>,
+        after: Revision,
+    ) -> Cursor {
+        let slot = Arc::new(Slot::new(namespace));
+        let first = state.ring.from(after.next()).find(|c| {
+            scope.contains(c.entry.key.cluster.as_str()) && slot.wants(&c.entry.key.namespace)
+        });
+        if let Some(first) = first {
+            slot.mark(first.revision());
+        }
+        match scope {
+            ClusterScope::One(cluster) => {
+                state
+                    .of_cluster
+                    .entry(cluster.clone())
+                    .or_default()
+                    .insert(slot.id(), slot.clone());
+            }
+            ClusterScope::All => drop(state.of_all.insert(slot.id(), slot.clone())),
+        }
+        Cursor::new(self.clone(), scope.clone(), slot, after)
     }
 }

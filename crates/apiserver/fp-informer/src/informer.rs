@@ -11,9 +11,9 @@ use fp_object::json::STACK_BYTES;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-use crate::cursor::Slot;
+use crate::subscription::Slot;
 use crate::table::{Query, Table};
-use crate::telling::Telling;
+use crate::telling::{Observer, Telling};
 use crate::{Change, ChangeKind, Entry, ObjectKey, TableId};
 
 /// What all rings together may hold, in bytes. It bounds how much memory superseded states take;
@@ -31,11 +31,6 @@ pub struct Event {
     pub entry: Arc<Entry>,
     pub deleted: bool,
 }
-
-/// Called for every change, in revision order, before any reader can see it. It must be quick,
-/// and must not read the informer. During a load it is called concurrently and in any order. If it
-/// panics, the call is retried with the object's latest change.
-pub type Observer = Arc<dyn Fn(&TableId, &Change) + Send + Sync>;
 
 /// The one copy of the store in memory.
 pub struct Informer {

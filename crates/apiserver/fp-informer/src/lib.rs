@@ -11,11 +11,13 @@ pub mod cursor;
 pub mod entry;
 pub mod informer;
 mod ring;
+mod subscription;
 pub mod table;
 mod telling;
 
 pub use change::{Change, ChangeKind};
 pub use cursor::{Cursor, STEP_BYTES};
 pub use entry::{Entry, ObjectKey, TableId};
-pub use informer::{Event, Informer, Observer};
+pub use informer::{Event, Informer};
 pub use table::{Behind, Listed, Query, Table};
+pub use telling::Observer;

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use fp_base::{ClusterName, ClusterScope, Revision};
 use parking_lot::RwLock;
 
-use crate::cursor::{Cursor, Slot};
 use crate::ring::Ring;
+use crate::subscription::Slot;
 use crate::{Change, ChangeKind, Entry, ObjectKey, TableId};
 
 /// What a list asks for. A limit of 0 is none.
@@ -46,7 +46,7 @@ pub struct Behind {
 
 /// One resource's objects.
 pub struct Table {
-    id: TableId,
+    pub(crate) id: TableId,
     pub(crate) state: RwLock<State>,
     /// The informer's revision.
     pub(crate) revision: Arc<AtomicI64>,
@@ -142,61 +142,6 @@ impl Table {
     /// The ring holds every change after this revision.
     pub fn floor(&self) -> Revision {
         self.state.read().ring.floor()
-    }
-
-    /// Follows the changes after `after`.
-    pub fn watch(
-        self: &Arc<Self>,
-        scope: &ClusterScope,
-        namespace: Option<&str>,
-        after: Revision,
-    ) -> Result<Cursor, Behind> {
-        let mut state = self.state.write();
-        let floor = state.ring.floor();
-        if after < floor {
-            return Err(Behind { floor });
-        }
-        Ok(self.cursor(&mut state, scope, namespace, after))
-    }
-
-    /// Everything that exists, in key order, and a cursor over the changes from then on.
-    pub fn snapshot(
-        self: &Arc<Self>,
-        scope: &ClusterScope,
-        namespace: Option<&str>,
-    ) -> (Vec<Arc<Entry>>, Cursor) {
-        let mut state = self.state.write();
-        let query = Query { scope, namespace, start_after: None, limit: 0, filter: None };
-        let entries = state.range(&query).cloned().collect();
-        let revision = self.known(&state);
-        (entries, self.cursor(&mut state, scope, namespace, revision))
-    }
-
-    fn cursor(
-        self: &Arc<Self>,
-        state: &mut State,
-        scope: &ClusterScope,
-        namespace: Option<&str>,
-        after: Revision,
-    ) -> Cursor {
-        let slot = Arc::new(Slot::new(namespace));
-        let first = state.ring.from(after.next()).find(|c| {
-            scope.contains(c.entry.key.cluster.as_str()) && slot.wants(&c.entry.key.namespace)
-        });
-        if let Some(first) = first {
-            slot.mark(first.revision());
-        }
-        match scope {
-            ClusterScope::One(cluster) => {
-                state
-                    .of_cluster
-                    .entry(cluster.clone())
-                    .or_default()
-                    .insert(slot.id(), slot.clone());
-            }
-            ClusterScope::All => drop(state.of_all.insert(slot.id(), slot.clone())),
-        }
-        Cursor::new(self.clone(), scope.clone(), slot, after)
     }
 
     /// The revision whose state the table surely shows: the informer's, or a change that is here

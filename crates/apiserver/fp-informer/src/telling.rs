@@ -12,7 +12,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::informer::Observer;
 use crate::{Change, ObjectKey, TableId};
 
 /// The delay before an observer that panicked is told again; doubles with every failure ...
@@ -107,3 +106,8 @@ impl Telling {
 fn address(observer: &Observer) -> usize {
     Arc::as_ptr(observer).cast::<()>().addr()
 }
+
+/// Called for every change, in revision order, before any reader can see it. It must be quick,
+/// and must not read the informer. During a load it is called concurrently and in any order. If it
+/// panics, the call is retried with the object's latest change.
+pub type Observer = Arc<dyn Fn(&TableId, &Change) + Send + Sync>;

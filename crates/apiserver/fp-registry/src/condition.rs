@@ -5,36 +5,29 @@
 //! has lasted: a database that restarts, or a balancer between two servers, must not take every
 //! server out of service at once.
 
-use std::hash::{BuildHasher, RandomState};
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 use fp_base::Revision;
-use fp_store::{Error, Op, Outcome, Txn};
+use fp_store::{Error, Outcome};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
-use crate::store::{FRESHNESS_WAIT, Shared};
+/// How long a read waits for memory to reach the revision it asks for (`cacher.go` of Kubernetes).
+pub const FRESHNESS_WAIT: Duration = Duration::from_secs(3);
 
 /// How long a problem may last before `/readyz` reports it. Reads wait as long for memory.
 const TROUBLE_MAX: Duration = FRESHNESS_WAIT;
-/// How often the store is asked.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// A store that has not answered after this is away.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// TTL of the test lease that checks whether the store accepts writes again.
-const TRIAL_TTL_SECS: NonZeroU32 = NonZeroU32::new(10).expect("not zero");
 
 /// What is known of the store and of memory.
 #[derive(Default)]
 pub struct Condition {
-    reads: Mutex<Option<Trouble>>,
-    writes: Mutex<Option<Trouble>>,
+    pub(crate) reads: Mutex<Option<Trouble>>,
+    pub(crate) writes: Mutex<Option<Trouble>>,
     /// A revision that memory had not reached when the store was asked last, and since when.
     ahead: Mutex<Option<(Revision, Instant)>>,
 }
 
-struct Trouble {
+pub(crate) struct Trouble {
     why: String,
     since: Instant,
 }
@@ -76,7 +69,7 @@ impl Condition {
         }
     }
 
-    fn sees(&self, head: Revision, memory: Revision) {
+    pub(crate) fn sees(&self, head: Revision, memory: Revision) {
         let mut ahead = self.ahead.lock();
         if ahead.is_none_or(|(asked, _)| memory >= asked) {
             *ahead = (memory < head).then(|| (head, Instant::now()));
@@ -84,7 +77,7 @@ impl Condition {
     }
 }
 
-fn note(place: &Mutex<Option<Trouble>>, outcome: Result<(), String>) {
+pub(crate) fn note(place: &Mutex<Option<Trouble>>, outcome: Result<(), String>) {
     let mut trouble = place.lock();
     match (outcome, &mut *trouble) {
         (Ok(()), None) => {}
@@ -94,43 +87,11 @@ fn note(place: &Mutex<Option<Trouble>>, outcome: Result<(), String>) {
     }
 }
 
-fn told(error: &Error) -> String {
+pub(crate) fn told(error: &Error) -> String {
     match std::error::Error::source(error) {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),
     }
-}
-
-/// Asks the store again and again, for as long as it is polled.
-pub(crate) async fn watch(shared: &Shared) {
-    let condition = &shared.condition;
-    let silent = || Error::Unavailable { what: "it does not answer".into(), source: None };
-    loop {
-        let head = timeout(ANSWER_MAX, shared.store.head()).await;
-        match head.unwrap_or_else(|_| Err(silent())) {
-            Ok(head) => {
-                note(&condition.reads, Ok(()));
-                condition.sees(head, shared.informer.revision());
-            }
-            Err(error) => note(&condition.reads, Err(told(&error))),
-        }
-        let writes = timeout(ANSWER_MAX, check_writes(shared)).await;
-        let writes = writes.unwrap_or_else(|_| Err(silent()));
-        note(&condition.writes, writes.map_err(|error| told(&error)));
-        sleep(CHECK_EVERY).await;
-    }
-}
-
-async fn check_writes(shared: &Shared) -> Result<(), Error> {
-    shared.store.check_writable().await?;
-    if shared.condition.writes.lock().is_none() {
-        return Ok(());
-    }
-    // Nobody writes to a server that is not ready, so it finds out by itself: with a lease, which
-    // takes no revision.
-    let lease = (RandomState::new().hash_one(0) >> 1).cast_signed();
-    let ops = vec![Op::Grant { lease, ttl_secs: TRIAL_TTL_SECS }];
-    shared.store.commit(Txn { compares: Vec::new(), ops }).await.map(drop)
 }
 
 #[cfg(test)]

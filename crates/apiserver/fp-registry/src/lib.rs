@@ -4,11 +4,15 @@
 //! Deliberately absent: admission, HTTP, RBAC.
 
 pub mod condition;
+mod convert;
+mod list;
 mod log;
 mod metrics;
 mod mixed;
+mod monitor;
 mod prepared;
 pub mod pump;
+mod shared;
 pub mod store;
 mod strings;
 mod unreadable;

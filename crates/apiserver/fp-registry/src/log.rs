@@ -6,7 +6,8 @@ use fp_base::{ClusterScope, Revision};
 use fp_informer::{Change, ChangeKind};
 use fp_store::{Event, EventKind, Watcher};
 
-use crate::store::{Shared, store_error};
+use crate::convert::store_error;
+use crate::shared::Shared;
 use crate::{Error, Place};
 
 /// A place's changes from the log.

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use fp_base::Revision;
 use fp_informer::{Entry, ObjectKey};
 
-use crate::store::{Shared, list_history, page};
+use crate::list::{list_history, page};
+use crate::shared::Shared;
 use crate::{Error, Freshness, ListQuery, Page, Place};
 
 /// A page of the place, in key order. Entries of equal keys stay on one page, since a token can

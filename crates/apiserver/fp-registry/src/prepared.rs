@@ -13,7 +13,7 @@ use fp_keyspace::Draft;
 use fp_store::Key;
 use parking_lot::Mutex;
 
-use crate::store::entry;
+use crate::convert::entry;
 
 /// Writes under way that are remembered. Beyond it the oldest knowledge is dropped, all at once.
 const PREPARED_MAX: usize = 1024;

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +14,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
-use crate::store::{Shared, store_error};
-use crate::{Error, condition};
+use crate::convert::store_error;
+use crate::shared::Shared;
+use crate::{Error, monitor};
 
 /// Parts of pages that the load decodes at once while it reads the next.
 const LOAD_PARTS_DECODED: usize = 4;
@@ -26,25 +27,6 @@ const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 /// How often the informer may free memory.
 const TRIM_EVERY: Duration = Duration::from_secs(20);
-
-/// Rows that could not be taken in, since the start.
-#[derive(Default)]
-pub struct Counts {
-    undecodable: AtomicU64,
-    foreign: AtomicU64,
-}
-
-impl Counts {
-    /// Values that could not be read: encrypted, broken, of an unknown version.
-    pub fn undecodable(&self) -> u64 {
-        self.undecodable.load(Ordering::Relaxed)
-    }
-
-    /// Keys of another layout than kcp's.
-    pub fn foreign(&self) -> u64 {
-        self.foreign.load(Ordering::Relaxed)
-    }
-}
 
 /// Entries and their places in the order of the keys.
 type Decoded = Vec<(usize, (Arc<Table>, Arc<Entry>))>;
@@ -105,7 +87,7 @@ impl Pump {
     pub async fn run(self) {
         let shared = self.shared.clone();
         let (informer, in_step) = (&shared.informer, self.keep_in_step());
-        tokio::join!(in_step, informer.tell_again(), condition::watch(&shared));
+        tokio::join!(in_step, informer.tell_again(), monitor::watch(&shared));
     }
 
     /// A store that is away is tried again and again; what was missed meanwhile is read from its

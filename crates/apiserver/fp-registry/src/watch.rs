@@ -8,7 +8,7 @@ use fp_informer::{Change, ChangeKind, Cursor, Entry, ObjectKey, STEP_BYTES, Tabl
 use fp_schema::ResourceInfo;
 
 use crate::log::Log;
-use crate::store::Shared;
+use crate::shared::Shared;
 use crate::{Error, Freshness, Place, Step, Watch, WatchFrom, mixed};
 
 pub(crate) struct StoreWatch {

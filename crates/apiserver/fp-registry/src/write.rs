@@ -12,7 +12,8 @@ use fp_schema::ResourceInfo;
 use fp_store::{Compare, Key, Life, Op, Outcome, Row, Txn};
 use futures_util::{TryStreamExt, stream};
 
-use crate::store::{Shared, codec_error, entry, store_error, tombstone};
+use crate::convert::{codec_error, entry, store_error, tombstone};
+use crate::shared::Shared;
 use crate::{Error, Guard, ttl_secs};
 
 /// Commits of one object that are under way at the same time.

@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, bail};
 
-use crate::Streams;
 use crate::kubeconfig::{Edit, Kubeconfig, Section};
 use crate::path::WorkspaceUrl;
+use crate::streams::Streams;
 
 /// The context to create.
 pub struct Wanted<'a> {

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::session::{self, Session, TypeReference, WORKSPACES, Workspace};
-use crate::{Streams, context, enter, selector};
+use crate::streams::Streams;
+use crate::{context, enter, selector};
 
 const READY_WAIT_MAX: Duration = Duration::from_secs(60);
 /// A workspace is ready within milliseconds as a rule, so the first looks are quick.

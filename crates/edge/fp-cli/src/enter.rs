@@ -12,11 +12,11 @@ use anyhow::{Context as _, bail};
 use fp_base::ClusterPath;
 use serde::Deserialize;
 
-use crate::Streams;
 use crate::client::{Client, Resource};
 use crate::kubeconfig::{Edit, Entry, Kubeconfig, Section};
 use crate::path::{self, Destination, Resolved, WorkspaceUrl};
 use crate::session::{self, List, Session, TypeReference};
+use crate::streams::Streams;
 
 const CURRENT: &str = "workspace.kcp.io/current";
 const PREVIOUS: &str = "workspace.kcp.io/previous";

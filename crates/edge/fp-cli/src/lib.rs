@@ -16,11 +16,13 @@ mod kubeconfig;
 mod path;
 mod selector;
 mod session;
+mod streams;
 mod tree;
 
 use std::io::{self, Write};
 
-use flags::{Command, Entry};
+use crate::flags::{Command, Entry};
+use crate::streams::Streams;
 
 /// Subcommands of Go's `kubectl kcp` that this version does not have.
 const KCP_UNAVAILABLE: [&str; 4] = ["bind", "claims", "crd", "quickstart"];
@@ -50,12 +52,6 @@ pub fn run(called: &str, args: &[String]) -> u8 {
             1
         }
     }
-}
-
-/// Where a plugin writes.
-struct Streams<'a> {
-    out: &'a mut dyn Write,
-    err: &'a mut dyn Write,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

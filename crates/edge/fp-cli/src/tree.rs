@@ -6,10 +6,10 @@ use anyhow::{Context as _, ensure};
 use fp_base::ClusterPath;
 use serde::Deserialize;
 
-use crate::Streams;
 use crate::client::{Client, Error, Resource};
 use crate::path::WorkspaceUrl;
 use crate::session::{List, Session, Status, WORKSPACES, Workspace};
+use crate::streams::Streams;
 
 const LOGICAL_CLUSTERS: Resource = Resource("core.kcp.io", "v1alpha1", "logicalclusters");
 

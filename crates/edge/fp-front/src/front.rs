@@ -13,13 +13,12 @@ use tokio::time::timeout;
 
 use crate::control::server;
 use crate::limits::{self, Limits};
-use crate::owner::{Owner, Parts};
+use crate::owner::{self, Ended, Owner, Parts};
 use crate::relay::{Relay, prepare_listener};
-use crate::slot_file;
 use crate::slots::SlotTable;
 use crate::systemd::Notify;
 use crate::takeover::{self, Predecessor, Sockets};
-use crate::{folder, owner};
+use crate::{folder, slot_file};
 
 /// Commands that wait while one is being done.
 const COMMANDS_MAX: usize = limits::CONTROLLERS_MAX;
@@ -59,15 +58,6 @@ pub enum Error {
     OtherAddress { from: &'static str, is: SocketAddr, asked: SocketAddr },
     #[error("use the sockets")]
     Sockets(#[from] io::Error),
-}
-
-/// Why a front has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
-    /// It was told to.
-    Stopped,
-    /// Another front has its sockets.
-    HandedOver,
 }
 
 /// A front that serves. Dropping it leaves it to the runtime; [`Running::stop`] ends it.

@@ -23,6 +23,7 @@ pub mod systemd;
 mod takeover;
 
 pub use folder::socket_path;
-pub use front::{Ended, Error, Front, FrontOptions, Running, read_slots, run};
+pub use front::{Error, Front, FrontOptions, Running, read_slots, run};
+pub use owner::Ended;
 pub use slot_file::NAME as SLOT_FILE_NAME;
 pub use slots::{Kind, Refused, Slot, SlotName, SlotTable};

@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::control::server::{Command, Offer};
 use crate::control::{Code, Connections, Fault, Request, SlotFacts, SlotStatus, Status};
-use crate::front::Ended;
 use crate::relay::{Gauge, Relay, Target, dial};
 use crate::slots::{Slot, SlotName, SlotTable};
 use crate::takeover::Sockets;
@@ -320,4 +319,13 @@ impl Owner {
         }
         ended
     }
+}
+
+/// Why a front has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ended {
+    /// It was told to.
+    Stopped,
+    /// Another front has its sockets.
+    HandedOver,
 }

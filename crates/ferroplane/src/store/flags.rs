@@ -1,10 +1,10 @@
 //! The flags of `store`: kine's names and variables (`pkg/app/app.go`), each with what we do with
 //! it, and `cache-mib`, which kine has not.
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use Class::{Acts, NoMeaning, Refused};
+use clap::ArgMatches;
 use fp_object::duration;
 
-use super::tools;
 use crate::flags::Error;
 
 pub enum Class {
@@ -30,8 +30,6 @@ const fn value(name: &'static str, variable: &'static str, class: Class) -> Flag
 const fn switch(name: &'static str, variable: &'static str, class: Class) -> Flag {
     Flag { name, variable, is_bool: true, class }
 }
-
-use Class::{Acts, NoMeaning, Refused};
 
 const POOL: &str = "connections to the database are few and stay open";
 const SQL_LOG: &str = "slow statements are not logged";
@@ -143,38 +141,6 @@ pub const FLAGS: &[Flag] = &[
     switch("debug", "KINE_DEBUG", Acts("false", "Log in detail")),
 ];
 
-pub fn command() -> Command {
-    let args = FLAGS.iter().map(|flag| {
-        let arg = Arg::new(flag.name).long(flag.name).help(help(flag)).action(ArgAction::Append);
-        match flag.is_bool {
-            true => arg
-                .num_args(0..=1)
-                .require_equals(true)
-                .default_missing_value("true")
-                .value_name("true|false"),
-            false => arg.num_args(1).allow_hyphen_values(true).value_name("VALUE"),
-        }
-    });
-    Command::new("store")
-        .about("Serves a store to clients of etcd, in kine's place; or backs it up, checks it, moves it")
-        .args(args)
-        .subcommands(tools::commands())
-        .args_conflicts_with_subcommands(true)
-}
-
-fn help(flag: &Flag) -> String {
-    let text = match flag.class {
-        Acts("", help) => help.to_owned(),
-        Acts(default, help) => format!("{help} [default: {default}]"),
-        NoMeaning(why) => format!("accepted for kine's sake, without effect: {why}"),
-        Refused(why) => format!("refused: {why}"),
-    };
-    match flag.variable {
-        "" => text,
-        variable => format!("{text} [{variable}]"),
-    }
-}
-
 /// The flags as given, by the command line first and then by the environment.
 pub struct Given<'a> {
     pub matches: &'a ArgMatches,
@@ -233,7 +199,7 @@ impl Given<'_> {
     }
 }
 
-fn default(name: &str) -> &'static str {
+pub(super) fn default(name: &str) -> &'static str {
     FLAGS.iter().find(|flag| flag.name == name).map_or("", |flag| match flag.class {
         Acts(default, _) => default,
         _ => "",

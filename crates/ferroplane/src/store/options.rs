@@ -248,7 +248,7 @@ fn version(text: String) -> Result<String, Error> {
 mod tests {
     use expect_test::{Expect, expect};
 
-    use super::super::flags::{FLAGS, command};
+    use super::super::{command::command, flags::FLAGS};
     use super::*;
 
     fn check(args: &[&str], variables: &[(&str, &str)], want: Expect) {

@@ -2,21 +2,12 @@
 
 use std::time::Duration;
 
-use fp_base::{ClusterName, Gvr};
-use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
+use fp_object::{Object, Value};
 use fp_runtime::Next;
 
-use crate::world::World;
-
-/// Where an action's object lives. `namespace` is empty for cluster-scoped objects.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Target {
-    pub cluster: ClusterName,
-    pub gvr: Gvr,
-    pub namespace: String,
-}
+use crate::world::{self, Target, World};
 
 /// One write.
 #[derive(Clone, Debug, PartialEq)]
@@ -151,4 +142,9 @@ pub fn describe(plan: &Plan) -> String {
         out.push_str(&format!("after {after:?}\n"));
     }
     out
+}
+
+pub(crate) fn create(at: world::Target, object: Value) -> Action {
+    let Value::Object(object) = object else { unreachable!("callers build objects") };
+    Action::Create { at, object }
 }

@@ -13,9 +13,8 @@ use fp_schema::ResourceInfo;
 use fp_verbs::delete::Gone;
 use futures_util::future::join_all;
 
-use crate::action::Target;
-use crate::garbage;
-use crate::world::{World, seconds, since_secs};
+use crate::garbage::plan::waits;
+use crate::world::{Target, World, seconds, since_secs};
 
 /// How soon to look again when something is left.
 pub const RETRY: Duration = Duration::from_secs(1);
@@ -34,7 +33,7 @@ pub struct Remaining {
     /// `resource.group` to how many are left.
     resources: BTreeMap<String, usize>,
     /// Finalizer to how many objects it holds.
-    finalizers: BTreeMap<String, usize>,
+    pub(crate) finalizers: BTreeMap<String, usize>,
     /// The earliest deletion timestamp among them, in seconds since 1970.
     since: Option<i64>,
     /// The first delete that was refused.
@@ -144,7 +143,7 @@ pub async fn delete_one(
     entry: &Entry,
 ) -> Result<Option<Object>, Status> {
     let object = entry.object();
-    if entry.deleting && !garbage::waits(entry) {
+    if entry.deleting && !waits(entry) {
         return Ok(Some(object));
     }
     match world.delete(target, &entry.key.name, object.uid()).await {
@@ -174,7 +173,7 @@ pub async fn delete_all(
     };
     let gvr = Gvr::new(&info.gr.group, &info.storage_version().name, &info.gr.resource);
     let (due, held): (Vec<_>, Vec<_>) =
-        entries.iter().partition(|entry| !entry.deleting || garbage::waits(entry));
+        entries.iter().partition(|entry| !entry.deleting || waits(entry));
     held.into_iter().for_each(|entry| left.add(info, entry));
     let (due, later) = due.split_at(due.len().min(DELETES_MAX));
     if !later.is_empty() {

@@ -7,7 +7,7 @@
 //! broken if the collector itself deletes one of them.
 
 pub mod owners;
-mod plan;
+pub(crate) mod plan;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -23,12 +23,11 @@ use fp_schema::ResourceInfo;
 use fp_verbs::local::{At, Preconditions};
 use fp_verbs::options::Propagation;
 
-use crate::action::Target;
+use self::owners::Place;
+use self::plan::{FOREGROUND, ORPHAN, Owner, Verdict, verdict, waits};
 use crate::content;
 use crate::routes::Controller;
-use crate::world::World;
-use owners::Place;
-use plan::{FOREGROUND, ORPHAN, Owner, Verdict, verdict};
+use crate::world::{Target, World};
 
 /// How many bytes of objects one step looks at: it holds a thread that also answers requests.
 const BYTES_AT_ONCE: usize = 256 << 10;
@@ -57,13 +56,6 @@ impl Found {
             namespace: entry.key.namespace.to_string(),
         }
     }
-}
-
-/// Whether an object has a finalizer of the collector.
-pub fn waits(entry: &Entry) -> bool {
-    let has =
-        |object: &Object| object.finalizers().iter().any(|f| [ORPHAN, FOREGROUND].contains(f));
-    plan::may_wait(&entry.json) && has(&entry.metadata())
 }
 
 /// Where the owner of a dependent is. `None`: an object without a namespace cannot be owned by one

@@ -2,9 +2,11 @@
 
 pub mod bindings;
 pub mod plan;
+pub(crate) mod snapshot;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use fp_base::{ClusterName, Gvr};
@@ -13,17 +15,15 @@ use fp_kcp::api::{ExportRef, TypeRef};
 use fp_kcp::names::{self, group};
 use fp_kcp::references;
 use fp_kcp::workspacetype::WorkspaceType;
-use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_object::time;
+use fp_object::{Object, time};
 use fp_runtime::{Error, Next, Reconciler};
-use std::time::Duration;
 
+use self::plan::WORKSPACE_ADMIN;
+use self::snapshot::{Promised, Snapshot, Wanted};
 use crate::action::{self, Action, Plan};
 use crate::routes::{Controller, Keys, Route};
 use crate::world::{World, cluster_scoped, gvr, key, seconds, since_secs};
-use bindings::{Promised, Wanted};
-use plan::{Snapshot, WORKSPACE_ADMIN};
 
 /// Waiting for less than this is not worth a write.
 const PATIENCE: Duration = Duration::from_secs(1);

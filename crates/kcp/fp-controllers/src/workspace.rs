@@ -2,6 +2,7 @@
 
 pub mod plan;
 mod repair;
+pub(crate) mod snapshot;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -18,10 +19,10 @@ use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 use parking_lot::Mutex;
 
+use self::snapshot::{ShardView, Snapshot, TypeView};
 use crate::action;
 use crate::routes::{Controller, Keys, Route};
 use crate::world::{World, key, seconds, since_secs};
-use plan::{ShardView, Snapshot, TypeView};
 
 /// How many reports to administrators one start makes.
 const REPORTS_MAX: usize = 1000;

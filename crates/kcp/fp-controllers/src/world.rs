@@ -11,17 +11,15 @@ use fp_kcp::directory::Paths;
 use fp_kcp::names::{self, group};
 use fp_kcp::resolver::Tiers;
 use fp_kcp::workspacetype::{self, WorkspaceType};
-use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::time;
+use fp_object::{Object, time};
 use fp_schema::{CUSTOM_RESOURCES, ResourceInfo, Sub};
 use fp_verbs::delete::Gone;
 use fp_verbs::local::{At, Preconditions};
 use fp_verbs::options::Propagation;
 use fp_verbs::{Directory, LocalClient, Located, Resolver};
 
-use crate::action::Target;
 use crate::garbage::owners::Owners;
 use crate::outlines::Outlines;
 
@@ -284,4 +282,12 @@ pub mod gvr {
     pub fn rbac(resource: &str) -> Gvr {
         Gvr::new("rbac.authorization.k8s.io", "v1", resource)
     }
+}
+
+/// Where an action's object lives. `namespace` is empty for cluster-scoped objects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub cluster: ClusterName,
+    pub gvr: Gvr,
+    pub namespace: String,
 }

@@ -8,8 +8,7 @@ use fp_object::Object;
 use fp_schema::ResourceInfo;
 
 use crate::admission::TypeLookup;
-use crate::admission::objectcount::ObjectCounts;
-use crate::admission::sizes::SizeLimits;
+use crate::admission::counts::{ObjectCounts, SizeLimits};
 use crate::api::{self, ApiExportSpec, WorkspaceTypeSpec};
 use crate::authorizer::Workspaces;
 use crate::clusters::Clusters;

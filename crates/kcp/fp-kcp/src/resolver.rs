@@ -10,6 +10,7 @@
 //! every request needs.
 
 mod claims;
+mod cluster;
 mod definitions;
 mod ends;
 mod local;
@@ -27,11 +28,12 @@ use fp_verbs::{Resolved, Resolver};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use self::claims::{Claim, Claims};
+use self::cluster::Cluster;
+use self::definitions::{Definition, Definitions, Origin};
+use self::ends::{Ends, Now};
+use self::view::{BindingContent, Served, View, Views, unavailable};
 use crate::names::system;
-use claims::{Claim, Claims};
-use definitions::{Definition, Definitions, Origin};
-use ends::{Ends, Now};
-use view::{BindingContent, Cluster, Served, View, Views};
 
 /// The shard's [`Resolver`].
 pub struct Tiers {
@@ -356,12 +358,6 @@ impl Resolver for Tiers {
         state.end_outdated(cluster);
         Some(receiver)
     }
-}
-
-/// kcp's words for a bound resource whose CRD is not there.
-fn unavailable(gr: &Gr) -> String {
-    let group = if gr.group.is_empty() { "core" } else { &gr.group };
-    format!("{}.{group} is currently unavailable", gr.resource)
 }
 
 fn put<V>(map: &mut HashMap<Arc<str>, V>, key: &Arc<str>, value: Option<V>) {

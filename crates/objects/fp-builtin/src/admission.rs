@@ -7,8 +7,8 @@ use fp_object::{Object, Value};
 use fp_schema::{Strategy, Sub};
 use serde_json::json;
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 const BASE: Strategy = Strategy {
     prepare_create: |object| object.set_meta("generation", 1),

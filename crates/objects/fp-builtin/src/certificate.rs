@@ -5,8 +5,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value, time};
 use fp_schema::{Strategy, Sub};
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const STRATEGY: Strategy = Strategy {
     prepare_create: |object| drop(object.remove("status")),

@@ -5,15 +5,14 @@
 
 mod storage;
 
-pub use storage::{Error, decode_stored, encode_stored, from_storage, to_storage};
-
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::{Strategy, Sub};
 use serde_json::json;
 
-use crate::resources::PLAIN;
+pub use self::storage::{Error, decode_stored, encode_stored, from_storage, to_storage};
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const STRATEGY: Strategy = Strategy {
     default,

@@ -5,8 +5,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value, names};
 use fp_schema::{Strategy, Sub};
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 /// Members of coordinated leader election, a feature that is off in Kubernetes 1.36 and here.
 const COORDINATED: [&str; 2] = ["strategy", "preferredHolder"];

@@ -19,6 +19,7 @@ mod rbac;
 mod resources;
 mod review;
 mod rules;
+mod strategy;
 pub mod tables;
 
 pub use resources::{resource, resources, storage_version_hash, stored_as, stored_gv};

@@ -7,8 +7,8 @@ use fp_object::{Object, Value};
 use fp_schema::{Strategy, Sub};
 use serde_json::json;
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const GROUP: &str = "rbac.authorization.k8s.io";
 

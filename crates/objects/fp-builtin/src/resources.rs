@@ -3,6 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, LazyLock};
 
+use Scope::{Cluster, Namespaced};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use fp_base::{Gr, Gv};
@@ -12,25 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::columns::{self, Columns};
 use crate::core_v1::{config_map, event, namespace, quota, secret, service_account};
-use crate::{admission, certificate, crd, lease, rbac, review, rules, tables};
-
-/// A kind that has no rules of its own: what the others start from.
-pub(crate) const PLAIN: Strategy = Strategy {
-    default: rules::change_nothing,
-    prepare_create: rules::change_nothing,
-    prepare_update: rules::keep_nothing,
-    validate: |_| Vec::new(),
-    validate_update: rules::meta_update_only,
-    field_labels: &[],
-    field_value: rules::no_field_value,
-    allow_create_on_update: false,
-    allow_unconditional_update: true,
-    reset_fields: |_| &[],
-    subresources: &[],
-    grace_secs: None,
-    create_not_built: None,
-    virtual_only: false,
-};
+use crate::{admission, certificate, crd, lease, rbac, review, tables};
 
 const ALL: &[&str] =
     &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
@@ -120,7 +103,7 @@ impl Row {
                 scale: None,
                 columns: self.columns.build(),
                 selectable: Vec::new(),
-                openapi: fp_schema::openapi::Source::Builtin(self.message.name),
+                openapi: fp_schema::resource::Source::Builtin(self.message.name),
             }],
             storage: 0,
             strategy: Some(self.strategy),
@@ -133,8 +116,6 @@ impl Row {
         }
     }
 }
-
-use Scope::{Cluster, Namespaced};
 
 static ROWS: &[Row] = &[
     row(

@@ -6,8 +6,8 @@ use fp_object::{Object, Value};
 use fp_schema::Strategy;
 use serde_json::json;
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const BASE: Strategy = Strategy { virtual_only: true, ..PLAIN };
 

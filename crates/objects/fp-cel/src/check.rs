@@ -3,6 +3,7 @@
 //! Deliberately absent: messages of protocol buffers; no type of one can be made.
 
 mod calls;
+mod checked;
 mod formats;
 mod literals;
 mod unify;
@@ -11,64 +12,16 @@ use std::sync::Arc;
 
 use fp_object::go::regexp::Patterns;
 
+pub use self::checked::{Callee, Checked, Ref, Variable};
+use self::unify::Mapping;
 use crate::issue::Issues;
-use crate::library::{Library, Overload};
+use crate::library::Library;
 use crate::syntax::ast::{Ast, Comprehension, Id, Kind, Literal};
 use crate::types::Type;
-use unify::Mapping;
 
 /// Nodes of one type; what is larger is refused. Types of a few nested literals can be larger than
 /// any memory.
 const TYPE_NODES_MAX: usize = 1_000;
-
-/// A variable that the expression may name.
-#[derive(Clone, Debug)]
-pub struct Variable {
-    pub name: &'static str,
-    pub ty: Type,
-}
-
-/// What a node refers to.
-#[derive(Clone, Debug, Default)]
-pub enum Ref {
-    #[default]
-    None,
-    /// A variable of the caller, by index.
-    Global(usize),
-    /// A variable of a comprehension, by its slot.
-    Local(usize),
-    Type(Type),
-    Call(Box<Callee>),
-}
-
-/// The overloads that fit a call.
-#[derive(Clone, Debug)]
-pub struct Callee {
-    pub function: Arc<str>,
-    pub overloads: Vec<&'static Overload>,
-    /// The target of the call is part of the function's name, and no argument.
-    pub namespaced: bool,
-}
-
-/// A tree with the types and references of its nodes, by their index.
-#[derive(Debug)]
-pub struct Checked {
-    pub ast: Ast,
-    pub types: Vec<Type>,
-    pub refs: Vec<Ref>,
-    /// How many slots the variables of comprehensions need at once.
-    pub n_slots: usize,
-}
-
-impl Checked {
-    pub fn ty(&self, id: Id) -> &Type {
-        &self.types[id.0 as usize]
-    }
-
-    pub fn reference(&self, id: Id) -> &Ref {
-        &self.refs[id.0 as usize]
-    }
-}
 
 /// Checks a tree with the functions of a library and variables of the caller.
 pub fn check(

@@ -7,7 +7,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::syntax::RESERVED;
-use crate::types::Type;
 
 /// Words that no expression may use as a name.
 fn is_reserved(name: &str) -> bool {
@@ -108,23 +107,6 @@ impl ObjectDecl {
 impl Decl {
     pub fn new(kind: Kind) -> Self {
         Self { kind, nullable: false, max_elements: 0, min_bytes: 1 }
-    }
-
-    /// The type that the checker sees.
-    pub fn ty(&self) -> Type {
-        match &self.kind {
-            Kind::Any | Kind::IntOrString | Kind::Unknown | Kind::Unreadable(_) => Type::Dyn,
-            Kind::Bool => Type::Bool,
-            Kind::Int => Type::Int,
-            Kind::Double => Type::Double,
-            Kind::String => Type::String,
-            Kind::Bytes => Type::Bytes,
-            Kind::Duration => Type::Duration,
-            Kind::Date | Kind::DateTime => Type::Timestamp,
-            Kind::List(_, items) => Type::list(items.as_ref().map_or(Type::Dyn, |d| d.ty())),
-            Kind::Map(values) => Type::map(Type::String, values.ty()),
-            Kind::Object(object) => Type::Object(object.clone()),
-        }
     }
 }
 

@@ -8,7 +8,7 @@ use crate::cost::{
     At, CallEstimate, LIST_CREATE, MAP_CREATE, Node, Range, SELECT_AND_IDENT, STRUCT_CREATE,
 };
 use crate::decl::Decl;
-use crate::library::Overload;
+use crate::function::Overload;
 use crate::syntax::ast::{Comprehension, Id, Kind, Literal};
 use crate::types::Type;
 

@@ -8,16 +8,15 @@ mod attr;
 mod call;
 mod fold;
 
+pub use self::call::dispatch;
+pub use self::fold::go_name;
 use crate::cost::{LIST_CREATE, MAP_CREATE};
 use crate::error::EvalError;
-use crate::library::Context;
+use crate::function::Context;
+use crate::limits::Limits;
 use crate::plan::Plan;
-use crate::program::Limits;
 use crate::standard::put;
 use crate::value::{Map, Str, Val, equal};
-
-pub use call::dispatch;
-pub use fold::go_name;
 
 /// What a step gives.
 type Out<'a, T = Val<'a>> = Result<T, EvalError>;

@@ -9,12 +9,11 @@ use std::sync::Arc;
 
 use fp_object::go::regexp::Regex;
 
+pub use self::build::build;
+pub use self::set::LiteralSet;
 use crate::decl::ObjectDecl;
-use crate::library::Overload;
+use crate::function::Overload;
 use crate::value::Val;
-
-pub use build::build;
-pub use set::LiteralSet;
 
 #[derive(Debug)]
 pub enum Plan {

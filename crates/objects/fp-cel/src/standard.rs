@@ -6,19 +6,13 @@ mod convert;
 mod cost;
 mod operators;
 mod optional;
+mod signatures;
 mod time;
 
-use crate::error::EvalError;
-use crate::library::{Context, Function, Overload};
+pub use self::operators::put;
+use self::signatures::{a, built_in, list_of_a, map_of_ab};
+use crate::function::{Function, Overload};
 use crate::types::Type;
-use crate::value::Val;
-
-pub use operators::put;
-
-/// Never called: the evaluator has its own way with the function.
-fn built_in<'a>(_: &mut Context, _: &[Val<'a>]) -> Result<Val<'a>, EvalError> {
-    Err(EvalError::no_such_overload())
-}
 
 /// The functions of the language, sorted by nothing: overloads are tried in this order.
 pub fn functions() -> Vec<Function> {
@@ -31,18 +25,6 @@ pub fn functions() -> Vec<Function> {
     all.extend(time::functions());
     all.extend(optional::functions());
     all
-}
-
-fn a() -> Type {
-    Type::Param("A")
-}
-
-fn list_of_a() -> Type {
-    Type::list(a())
-}
-
-fn map_of_ab() -> Type {
-    Type::map(a(), Type::Param("B"))
 }
 
 fn logic() -> Vec<Function> {
@@ -203,10 +185,4 @@ fn strings() -> Vec<Function> {
             ],
         ),
     ]
-}
-
-/// An error as the evaluator has it when the first argument is of a type that the function, named
-/// `function`, knows nothing of.
-fn unknown_to(function: &str) -> EvalError {
-    EvalError::new(format!("no such overload: {function}"))
 }

@@ -9,6 +9,7 @@ mod lex;
 mod literal;
 mod macros;
 mod parse;
+mod parser;
 
 pub use ast::{Ast, Id, Literal};
 pub(crate) use parse::RESERVED;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::decl::ObjectDecl;
+use crate::decl::{Decl, Kind, ObjectDecl};
 
 #[derive(Clone, Debug)]
 pub enum Type {
@@ -130,6 +130,25 @@ impl fmt::Display for Type {
                 }
                 f.write_str(if params.is_empty() { "" } else { ")" })
             }
+        }
+    }
+}
+
+impl Decl {
+    /// The type that the checker sees.
+    pub fn ty(&self) -> Type {
+        match &self.kind {
+            Kind::Any | Kind::IntOrString | Kind::Unknown | Kind::Unreadable(_) => Type::Dyn,
+            Kind::Bool => Type::Bool,
+            Kind::Int => Type::Int,
+            Kind::Double => Type::Double,
+            Kind::String => Type::String,
+            Kind::Bytes => Type::Bytes,
+            Kind::Duration => Type::Duration,
+            Kind::Date | Kind::DateTime => Type::Timestamp,
+            Kind::List(_, items) => Type::list(items.as_ref().map_or(Type::Dyn, |d| d.ty())),
+            Kind::Map(values) => Type::map(Type::String, values.ty()),
+            Kind::Object(object) => Type::Object(object.clone()),
         }
     }
 }

@@ -8,19 +8,18 @@ mod text;
 pub mod time;
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use fp_object::Value;
+use fp_object::{Object, Value};
 
+pub use self::equal::{compare, equal};
+pub use self::read::{read, read_any};
+pub use self::text::{format_double, format_duration, format_timestamp};
+use crate::decl::{Decl, ListKind, ObjectDecl};
 use crate::types::Type;
-
-pub use equal::{compare, equal};
-pub use list::List;
-pub use map::{Key, Map};
-pub use read::{read, read_any};
-pub use text::{format_double, format_duration, format_timestamp};
 
 /// A value of the language. `'a` is the life of stored objects, their declarations and the program.
 #[derive(Clone, Debug)]
@@ -180,5 +179,130 @@ impl<'a> Val<'a> {
             Self::Optional(Some(value)) => value.actual_size(),
             _ => 1,
         }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub enum List<'a> {
+    /// A stored array and the declaration of its items.
+    Stored {
+        items: &'a [Value],
+        kind: &'a ListKind,
+        decl: &'a Decl,
+    },
+    Made(Arc<Vec<Val<'a>>>),
+    /// A stored array of this kind and what was added to it.
+    Joined {
+        items: Arc<Vec<Val<'a>>>,
+        kind: &'a ListKind,
+    },
+}
+
+impl<'a> List<'a> {
+    pub fn len(&self) -> usize {
+        match self {
+            Self::Stored { items, .. } => items.len(),
+            Self::Made(items) | Self::Joined { items, .. } => items.len(),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+}
+
+#[derive(Clone, Debug)]
+pub enum Map<'a> {
+    /// A stored object with properties of its own.
+    Object { members: &'a Object, decl: &'a ObjectDecl },
+    /// A stored object whose members have one declaration.
+    Stored { members: &'a Object, decl: &'a Decl },
+    /// A stored object without a schema.
+    Any(&'a Object),
+    /// In the order of the keys.
+    Made(Arc<BTreeMap<Key<'a>, (Val<'a>, Val<'a>)>>),
+}
+
+/// A key by which maps are looked up: numbers of all types are one.
+#[derive(Clone, Debug)]
+pub enum Key<'a> {
+    Bool(bool),
+    Int(i64),
+    /// Above `i64::MAX`.
+    Uint(u64),
+    String(Str<'a>),
+}
+
+impl<'a> Key<'a> {
+    /// `None`: not a type of keys.
+    pub fn new(val: &Val<'a>) -> Option<Self> {
+        match val {
+            Val::Bool(b) => Some(Self::Bool(*b)),
+            Val::Int(n) => Some(Self::Int(*n)),
+            Val::Uint(n) => Some(i64::try_from(*n).map_or(Self::Uint(*n), Self::Int)),
+            Val::String(s) => Some(Self::String(s.clone())),
+            _ => None,
+        }
+    }
+
+    /// The key that a value finds: also a double that is a whole number.
+    pub fn lookup(val: &Val<'a>) -> Option<Self> {
+        match val {
+            Val::Double(d) if d.fract() != 0.0 => None,
+            Val::Double(d) if (-(2f64.powi(63))..2f64.powi(63)).contains(d) => {
+                Some(Self::Int(*d as i64))
+            }
+            Val::Double(d) if (2f64.powi(63)..2f64.powi(64)).contains(d) => {
+                Some(Self::Uint(*d as u64))
+            }
+            _ => Self::new(val),
+        }
+    }
+}
+
+impl PartialEq for Key<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Key<'_> {}
+
+impl PartialOrd for Key<'_> {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Key<'_> {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        let rank = |key: &Self| match key {
+            Self::Bool(_) => 0,
+            Self::Int(_) => 1,
+            Self::Uint(_) => 2,
+            Self::String(_) => 3,
+        };
+        match (self, other) {
+            (Self::Bool(a), Self::Bool(b)) => a.cmp(b),
+            (Self::Int(a), Self::Int(b)) => a.cmp(b),
+            (Self::Uint(a), Self::Uint(b)) => a.cmp(b),
+            (Self::String(a), Self::String(b)) => a.cmp(b),
+            _ => rank(self).cmp(&rank(other)),
+        }
+    }
+}
+
+impl<'a> Map<'a> {
+    pub fn len(&self) -> usize {
+        match self {
+            Self::Object { members, .. } | Self::Stored { members, .. } | Self::Any(members) => {
+                members.len()
+            }
+            Self::Made(entries) => entries.len(),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 }

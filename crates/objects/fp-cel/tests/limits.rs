@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
-use fp_cel::program::{Effort, Env, Limits, Program};
+use fp_cel::limits::Limits;
+use fp_cel::program::{Effort, Env, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
 

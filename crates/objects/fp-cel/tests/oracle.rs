@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
-use fp_cel::program::{Effort, Env, Error, Limits, Program};
+use fp_cel::limits::Limits;
+use fp_cel::program::{Effort, Env, Error, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
 use fp_object::Value;

@@ -11,14 +11,14 @@ mod splice;
 
 use serde_json::Number;
 
-pub(crate) use encode::{has_any, write_go, write_go_text};
-pub use encode::{length, to_go_string, to_go_vec, to_string, to_vec};
-pub(crate) use items::Items;
-pub use splice::{
+pub(crate) use self::encode::{has_any, write_go, write_go_text};
+pub use self::encode::{length, to_go_string, to_go_vec, to_string, to_vec};
+pub(crate) use self::items::Items;
+pub use self::items::VALUE_BYTES;
+pub use self::splice::{
     Scanned, member_slice, metadata_slice, pick, read_member, scan_meta, take_in, untyped,
     with_server_fields,
 };
-
 use crate::{Object, Value, go};
 
 /// The deepest body taken. Go takes 10,000 levels; here what walks a value recurses (drop, clone,
@@ -35,7 +35,6 @@ const MAX_DUPLICATES: usize = 10 * MAX_STRICT_ERRORS;
 pub const MAX_BYTES: usize = 40 << 20;
 /// An object that is not empty: its map has room for eleven members from the first on.
 pub const OBJECT_BYTES: usize = 640;
-pub const VALUE_BYTES: usize = 32;
 
 /// Why bytes are no JSON object. All of them are the client's fault: 400.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,6 +6,8 @@
 mod eval;
 mod parse;
 
+pub use self::parse::Error;
+use self::parse::Step;
 use crate::field::{FieldError, Path};
 use crate::{Budget, Value, go, json};
 
@@ -13,49 +15,6 @@ use crate::{Budget, Value, go, json};
 #[derive(Clone, Debug, PartialEq)]
 pub struct JsonPath {
     steps: Vec<Step>,
-}
-
-/// Why text is no path.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(pub String);
-
-#[derive(Clone, Debug, PartialEq)]
-enum Step {
-    Field(String),
-    Wildcard,
-    /// `..`
-    Descend,
-    Slice(Slice),
-    Union(Vec<Vec<Step>>),
-    Filter(Filter),
-    /// A constant, on a filter's right side.
-    Literal(Value),
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct Slice {
-    from: Option<i64>,
-    to: Option<i64>,
-    /// `[n]`: one item.
-    is_single: bool,
-    step: Option<i64>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-struct Filter {
-    left: Vec<Step>,
-    comparison: Option<(Comparison, Vec<Step>)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Comparison {
-    Less,
-    LessEqual,
-    Equal,
-    NotEqual,
-    GreaterEqual,
-    Greater,
 }
 
 impl JsonPath {

@@ -9,30 +9,12 @@ mod decimal;
 use std::cmp::Ordering;
 use std::fmt;
 
+pub use self::decimal::Error;
+use self::decimal::{Decimal, MIN_EXPONENT};
 use crate::Value;
-use arithmetic::Form;
-use decimal::Decimal;
 
 /// Fewer digits than this and Go keeps the text (`maxInt64Factors`).
 const FAST_DIGITS: usize = 18;
-/// No part smaller than a nano is kept: it is rounded away from zero.
-const MIN_EXPONENT: i32 = -9;
-
-/// Why text is no quantity, in Go's words.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
-    #[error(
-        "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
-    )]
-    Format,
-    #[error("unable to parse quantity's suffix")]
-    Suffix,
-    #[error("unable to parse numeric part of quantity")]
-    Numeric,
-    /// No word of Go's, which would compute with gigabytes of digits.
-    #[error("quantity has too many digits")]
-    TooLong,
-}
 
 /// An amount. Equal and ordered by value, not by text; printed in canonical form.
 #[derive(Clone, Debug)]
@@ -287,6 +269,24 @@ impl Ord for Quantity {
             let by_size = self.amount.cmp_size(&other.amount);
             if self.amount.is_negative { by_size.reverse() } else { by_size }
         })
+    }
+}
+
+/// How Go would hold the amount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// `value * 10^scale`, not reduced.
+    Int { value: i64, scale: i32 },
+    /// So many decimals after the point.
+    Dec { scale: i32 },
+}
+
+impl Form {
+    fn decimals(self) -> i32 {
+        match self {
+            Self::Int { scale, .. } => scale.saturating_neg(),
+            Self::Dec { scale } => scale,
+        }
     }
 }
 

@@ -3,9 +3,11 @@
 mod fields;
 mod labels;
 mod parse;
+mod requirement;
 
-pub use fields::{FieldSelector, FieldTerm};
-pub use labels::{LabelSelector, Operator, Requirement, validate_label_selector};
+pub use self::fields::{FieldSelector, FieldTerm};
+pub use self::labels::{LabelSelector, validate_label_selector};
+pub use self::requirement::{Operator, Requirement};
 
 /// A selector that cannot be read; its message is the client's (400).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,14 +6,15 @@
 //! document unread, a second document is an error.
 
 mod encode;
+mod error;
 mod resolve;
 
 use std::collections::HashMap;
 
 use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
-pub use encode::to_string;
-
+pub use self::encode::to_string;
+pub use self::error::Error;
 use crate::json::{self, Decoded, Items};
 use crate::{Object, Value, go};
 
@@ -21,23 +22,6 @@ use crate::{Object, Value, go};
 const COPIED_NODES_MAX: usize = 20_000;
 /// How many bytes of text they may copy.
 const COPIED_BYTES_MAX: usize = 3 * 1024 * 1024;
-
-/// Why a body is no YAML object. All of them are the client's fault: 400.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
-    #[error("yaml: line {line}: {message}")]
-    Syntax { line: usize, message: String },
-    #[error("yaml: {0}")]
-    Value(String),
-    #[error("yaml: document contains excessive aliasing")]
-    Aliases,
-    #[error("yaml: more than one document")]
-    Documents,
-    #[error("json: unsupported value: {0}")]
-    NotFinite(&'static str),
-    #[error(transparent)]
-    Json(#[from] json::Error),
-}
 
 /// Decodes a body that must be a map. A key that comes twice is reported with its line; the last
 /// wins.

@@ -7,10 +7,12 @@
 //! Deliberately absent: the leniency that Kubernetes shows to CRDs stored before a rule existed.
 
 mod approval;
+pub mod conditions;
 pub mod conversion;
 mod costs;
 mod defaults;
 mod field_path;
+mod fields;
 pub mod info;
 pub mod names;
 mod nonstructural;
@@ -20,20 +22,18 @@ mod structurality;
 
 use std::collections::HashSet;
 
+pub use fp_cel::program::Effort;
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names as forms, object_meta};
 
+use self::fields::{BOUND_CRD, versions};
+pub use self::info::{Error, from_crd};
+pub use self::schema::{Checked, Costs, Status, unrecognized_formats, validate_schema};
+pub use self::spec::validate_names;
 use crate::Sub;
 use crate::structural::size;
 
-pub use fp_cel::program::Effort;
-pub use info::{Error, from_crd};
-pub use schema::{Checked, Costs, Status, unrecognized_formats, validate_schema};
-pub use spec::validate_names;
-
-/// A CRD of `system:bound-crds`: its name is its schema's uid.
-const BOUND_CRD: &str = "apis.kcp.io/bound-crd";
 /// Kubernetes has no limit; each version costs a compiled schema and its discovery.
 const VERSIONS_MAX: usize = 100;
 
@@ -109,10 +109,6 @@ pub fn warnings(crd: &Object, old: Option<&Object>) -> Vec<String> {
 fn stored_versions(crd: &Object) -> Vec<&str> {
     let list = crd.at(&["status", "storedVersions"]).and_then(Value::as_array);
     list.into_iter().flatten().filter_map(Value::as_str).collect()
-}
-
-fn versions(crd: &Object) -> &[Value] {
-    crd.at(&["spec", "versions"]).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn validate_status(crd: &Object, errors: &mut Vec<FieldError>) {

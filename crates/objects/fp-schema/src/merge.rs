@@ -36,21 +36,6 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Of a custom resource's version, by its `openAPIV3Schema`.
-    pub fn custom(schema: &Value, component: Component<'_>) -> Self {
-        build::custom(schema, component)
-    }
-
-    /// Of a built-in component.
-    pub fn builtin(name: &str, component: Component<'_>) -> Self {
-        build::builtin(name, component)
-    }
-
-    /// Of a kind without a schema.
-    pub fn deduced() -> Self {
-        Self { nodes: build::common(), root: TypeId::DEDUCED }
-    }
-
     pub fn root(&self) -> TypeId {
         self.root
     }

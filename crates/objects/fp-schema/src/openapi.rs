@@ -5,36 +5,23 @@
 //! what it does not have is left out.
 
 mod listing;
+mod names;
 mod paths;
 mod schema;
 pub mod v2;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use fp_base::Gv;
 use fp_object::{Object, Value, json};
 use serde_json::json;
 use sha2::{Digest, Sha512};
 
-pub use listing::Listing;
-
+pub use self::listing::Listing;
+use self::names::{META_V1, PREFIX};
+pub use self::names::{component_name, path_of};
+use crate::resource::Source;
 use crate::{ResourceInfo, canceled};
-
-/// Where a kind's OpenAPI schema comes from.
-#[derive(Clone)]
-pub enum Source {
-    /// A built-in: the schema's component name; the table is in fp-builtin.
-    Builtin(&'static str),
-    /// A CRD: its `openAPIV3Schema` as written.
-    Crd(Arc<Value>),
-    /// Nothing is published.
-    None,
-}
-
-const META_V1: &str = "io.k8s.apimachinery.pkg.apis.meta.v1";
-/// How built-in components are named in references.
-const PREFIX: &str = "#/components/schemas/";
 
 /// The document of a group-version, as JSON. `infos` are the cluster's resources; those that the
 /// group-version does not serve are passed over. `component` gives the schema of a built-in
@@ -141,24 +128,6 @@ pub fn hash(content: &[u8]) -> String {
     Sha512::digest(content).iter().map(|b| format!("{b:02X}")).collect()
 }
 
-/// The path of a group-version below `/openapi/v3/`, and its URL below `/`.
-pub fn path_of(gv: &Gv) -> String {
-    if gv.group.is_empty() {
-        format!("api/{}", gv.version)
-    } else {
-        format!("apis/{}/{}", gv.group, gv.version)
-    }
-}
-
-/// The component of a CRD's kind: the group's domain reversed, `dev.example.home.v1.Lamp`.
-pub fn component_name(group: &str, version: &str, kind: &str) -> String {
-    let package = match group {
-        "" => "io.k8s.api.core".to_owned(),
-        group => group.split('.').rev().collect::<Vec<_>>().join("."),
-    };
-    format!("{package}.{version}.{kind}")
-}
-
 fn builtin_info() -> Value {
     json!({"title": "Kubernetes", "version": "1.36"})
 }
@@ -170,14 +139,6 @@ fn trim_delete_options(schema: &mut Value) {
         let lacks = ["admission.k8s.io", "apiextensions.k8s.io", "imagepolicy.k8s.io"];
         kinds.retain(|kind| kind["group"].as_str().is_none_or(|group| !lacks.contains(&group)));
     }
-}
-
-fn meta_v1(name: &str) -> Value {
-    reference(&format!("{META_V1}.{name}"))
-}
-
-fn reference(component: &str) -> Value {
-    json!({"$ref": format!("{PREFIX}{component}")})
 }
 
 /// Adds the built-in components that paths and schemas refer to, and those that these refer to.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use fp_base::{Gr, Gv, Gvk, Identity};
 use fp_object::field::FieldError;
 use fp_object::{Object, Value};
+use sha2::Digest;
 
 use crate::merge;
 use crate::structural::Structural;
@@ -148,7 +149,7 @@ pub struct VersionInfo {
     pub selectable: Vec<String>,
     /// The OpenAPI v3 schema of the kind, as JSON, and the schemas it refers to by
     /// `#/components/schemas/<name>`; built when asked.
-    pub openapi: crate::openapi::Source,
+    pub openapi: crate::resource::Source,
 }
 
 impl VersionInfo {
@@ -158,7 +159,7 @@ impl VersionInfo {
         let structural = self.schema.as_ref()?;
         Some(structural.merge.get_or_init(|| {
             Arc::new(match &self.openapi {
-                crate::openapi::Source::Crd(schema) => merge::Schema::custom(schema, component),
+                crate::resource::Source::Crd(schema) => merge::Schema::custom(schema, component),
                 _ => merge::Schema::deduced(),
             })
         }))
@@ -258,4 +259,15 @@ impl ResourceInfo {
     pub fn is_builtin(&self) -> bool {
         self.origin == Origin::Builtin
     }
+}
+
+/// Where a kind's OpenAPI schema comes from.
+#[derive(Clone)]
+pub enum Source {
+    /// A built-in: the schema's component name; the table is in fp-builtin.
+    Builtin(&'static str),
+    /// A CRD: its `openAPIV3Schema` as written.
+    Crd(Arc<Value>),
+    /// Nothing is published.
+    None,
 }

@@ -13,45 +13,27 @@ pub(crate) mod embedded;
 pub(crate) mod expressions;
 pub(crate) mod format;
 mod lists;
+pub(crate) mod node;
 pub(crate) mod prune;
 mod rules;
 mod shape;
+pub(crate) mod types;
 mod validate;
+mod value;
 
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use fp_cel::program::Effort;
 use fp_object::field::{FieldError, Path};
-use fp_object::go::regexp::Regex;
 use fp_object::{Budget, Object, Value};
 
+pub use self::compile::Error;
+pub(crate) use self::compile::{UNSUPPORTED, each_child, is_set, size};
+use self::correlate::Before;
+use self::node::Node;
+pub use self::node::{MAX_DEPTH, MAX_NODES};
+pub(crate) use self::validate::validate_at as value_errors;
 use crate::canceled;
-use choices::Choices;
-pub(crate) use compile::{UNSUPPORTED, each_child, is_set, size};
-use correlate::Before;
-use expressions::RuleSet;
-use format::Format;
-pub(crate) use validate::validate_at as value_errors;
-
-/// How deep a schema may nest.
-pub const MAX_DEPTH: usize = 200;
-/// How many schemas, properties and their like included, one version may hold.
-pub const MAX_NODES: usize = 20_000;
-
-/// Why a schema does not compile.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(pub FieldError);
-
-impl Error {
-    /// What is wrong with every object of the schema.
-    fn broken(&self) -> FieldError {
-        FieldError::internal(
-            Path::Root,
-            format!("the schema of the resource cannot be used: {self}"),
-        )
-    }
-}
 
 /// A schema. At the root, `apiVersion`, `kind` and `metadata` are always known.
 #[derive(Debug)]
@@ -260,143 +242,6 @@ impl Structural {
 
 fn differs_in_metadata_alone(new: &Object, old: &Object) -> bool {
     new.len() == old.len() && new.iter().all(|(k, v)| k == "metadata" || old.get(k) == Some(v))
-}
-
-/// JSON types as a set. `x-kubernetes-int-or-string` is both of its types.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Types(u8);
-
-impl Types {
-    pub const INTEGER: Self = Self(1);
-    pub const STRING: Self = Self(2);
-    pub const NUMBER: Self = Self(4);
-    pub const BOOLEAN: Self = Self(8);
-    pub const ARRAY: Self = Self(16);
-    pub const OBJECT: Self = Self(32);
-    const NAMES: [(Self, &'static str); 6] = [
-        (Self::INTEGER, "integer"),
-        (Self::STRING, "string"),
-        (Self::NUMBER, "number"),
-        (Self::BOOLEAN, "boolean"),
-        (Self::ARRAY, "array"),
-        (Self::OBJECT, "object"),
-    ];
-
-    pub fn parse(name: &str) -> Option<Self> {
-        Self::NAMES.iter().find(|(_, n)| *n == name).map(|(t, _)| *t)
-    }
-
-    pub fn has(self, other: Self) -> bool {
-        self.0 & other.0 != 0
-    }
-
-    pub fn is_empty(self) -> bool {
-        self.0 == 0
-    }
-
-    pub fn union(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-
-    /// The names joined by a comma, as in Kubernetes' messages.
-    pub fn names(self) -> String {
-        let names = Self::NAMES.iter().filter(|(t, _)| self.has(*t)).map(|(_, n)| *n);
-        names.collect::<Vec<_>>().join(",")
-    }
-}
-
-/// One schema of the tree.
-#[derive(Debug, Default)]
-pub(crate) struct Node {
-    pub types: Types,
-    pub format: Option<Format>,
-    pub nullable: bool,
-    pub preserve_unknown: bool,
-    pub embedded: bool,
-    pub list: ListType,
-    pub default: Option<Value>,
-    pub items: Option<Box<Node>>,
-    /// Sorted by name.
-    pub properties: Box<[(Box<str>, Node)]>,
-    pub additional: Additional,
-    pub checks: Option<Box<Checks>>,
-    pub rules: Option<Box<RuleSet>>,
-    /// This node or one below it has a rule.
-    pub has_rules: bool,
-}
-
-impl Node {
-    pub fn property(&self, name: &str) -> Option<&Node> {
-        let at = self.properties.binary_search_by(|(n, _)| (**n).cmp(name)).ok()?;
-        Some(&self.properties[at].1)
-    }
-
-    /// The schema of a member: its own or that of `additionalProperties`.
-    pub fn member(&self, name: &str) -> Option<&Node> {
-        self.property(name).or_else(|| self.additional.schema())
-    }
-}
-
-#[derive(Debug, Default)]
-pub(crate) enum Additional {
-    /// Not given: unknown members are pruned.
-    #[default]
-    None,
-    /// `true` or `{}`... without a schema of its own.
-    Any,
-    /// `false`.
-    Forbidden,
-    Schema(Box<Node>),
-}
-
-impl Additional {
-    pub fn schema(&self) -> Option<&Node> {
-        match self {
-            Self::Schema(node) => Some(node),
-            _ => None,
-        }
-    }
-}
-
-#[derive(Debug, Default)]
-pub(crate) enum ListType {
-    #[default]
-    Atomic,
-    Set,
-    Map(Box<[Box<str>]>),
-}
-
-/// The value validations, which most nodes lack.
-#[derive(Debug, Default)]
-pub(crate) struct Checks {
-    pub maximum: Option<Bound>,
-    pub minimum: Option<Bound>,
-    pub multiple_of: Option<f64>,
-    pub max_length: Option<i64>,
-    pub min_length: Option<i64>,
-    pub pattern: Option<Pattern>,
-    pub max_items: Option<i64>,
-    pub min_items: Option<i64>,
-    pub max_properties: Option<i64>,
-    pub min_properties: Option<i64>,
-    pub required: Box<[Box<str>]>,
-    pub choices: Choices,
-    pub all_of: Box<[Node]>,
-    pub any_of: Box<[Node]>,
-    pub one_of: Box<[Node]>,
-    pub not: Option<Box<Node>>,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Bound {
-    pub value: f64,
-    pub exclusive: bool,
-}
-
-#[derive(Debug)]
-pub(crate) struct Pattern {
-    pub text: Box<str>,
-    pub regex: Arc<Regex>,
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use fp_base::{Gr, Gv};
 use fp_object::{Object, Value};
-use fp_schema::openapi::{Source, document};
+use fp_schema::openapi::document;
+use fp_schema::resource::Source;
 use fp_schema::{Origin, ResourceInfo, Scope, Segment, Strategy, VersionInfo, from_crd};
 
 fn folder() -> Option<PathBuf> {

@@ -12,12 +12,12 @@ use tokio::sync::watch;
 
 use crate::compact_key;
 use crate::grpc::{Messages, Sink, frame};
+use crate::member::{Stopped, header};
 use crate::proto::{
     HeaderOnly, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseLeasesResponse,
     LeaseRequest, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use crate::status::{self, Status};
-use crate::{Stopped, header};
 
 /// The longest time to live: etcd's.
 const TTL_SECS_MAX: i64 = 9_000_000_000;

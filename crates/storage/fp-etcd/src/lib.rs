@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use fp_base::Revision;
 use fp_net::Peer;
 use fp_store::Store;
 use http::{Method, Request, Response, StatusCode, header as http_header};
@@ -18,11 +17,26 @@ use hyper::body::Incoming;
 use prost::Message;
 use tokio::sync::watch as channel;
 
+use crate::grpc::Messages;
+use crate::member::{Stopped, header};
+use crate::metrics::Metrics;
+use crate::proto::{
+    Answer, CompactionRequest, DeleteRangeRequest, HashKvRequest, HealthCheckRequest,
+    HealthCheckResponse, PutRequest, RangeRequest, Request as Op, RequestOp, ResponseHeader,
+    TxnRequest, TxnResponse,
+};
+use crate::view::View;
+
+pub use grpc::{Body, frame, take_message};
+pub use member::CLUSTER_ID;
+pub use status::{Code, Status};
+
 mod bounds;
 mod compact_key;
 mod grpc;
 mod lease;
 mod maintenance;
+mod member;
 mod metrics;
 pub mod proto;
 mod range;
@@ -30,23 +44,6 @@ mod status;
 mod txn;
 mod view;
 mod watch;
-
-pub use grpc::{Body, frame, take_message};
-pub use status::{Code, Status};
-
-use grpc::Messages;
-use metrics::Metrics;
-use proto::{
-    Answer, CompactionRequest, DeleteRangeRequest, HashKvRequest, HealthCheckRequest,
-    HealthCheckResponse, PutRequest, RangeRequest, Request as Op, RequestOp, ResponseHeader,
-    TxnRequest, TxnResponse,
-};
-use view::View;
-
-/// There is one member and no election: ids and term never change.
-pub const CLUSTER_ID: u64 = 0x6665_7272_6f70_6c61;
-const MEMBER_ID: u64 = 0x6b69_6e65_2d61_6c74;
-const RAFT_TERM: u64 = 1;
 /// How long a method that is not served waits for what it is asked.
 const FIRST_MESSAGE_PATIENCE: Duration = Duration::from_secs(1);
 /// How often a read of the newest state that compaction overtakes starts over.
@@ -66,23 +63,10 @@ pub struct Config {
     pub needs_client_cert: bool,
 }
 
-/// The server stops: streams end.
-type Stopped = bool;
-
 pub struct Endpoint {
     config: Config,
     metrics: Metrics,
     stop: channel::Sender<Stopped>,
-}
-
-/// The header of an answer at a revision.
-fn header(revision: Revision) -> ResponseHeader {
-    ResponseHeader {
-        cluster_id: CLUSTER_ID,
-        member_id: MEMBER_ID,
-        revision: revision.0,
-        raft_term: RAFT_TERM,
-    }
 }
 
 impl Endpoint {

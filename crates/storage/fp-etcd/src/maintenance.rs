@@ -6,12 +6,12 @@ use fp_base::Revision;
 use fp_store::{Error, ListQuery, Store};
 use sha2::{Digest, Sha256};
 
+use crate::member::{MEMBER_ID, RAFT_TERM, header};
 use crate::proto::{
     AlarmRequest, HashKvRequest, HashResponse, HeaderOnly, Member, MemberListResponse,
     StatusResponse,
 };
 use crate::status::{self, Status};
-use crate::{MEMBER_ID, RAFT_TERM, header};
 
 /// Rows of a page while everything is read.
 const PAGE_ROWS: usize = 500;

@@ -24,12 +24,12 @@ use tokio::time::MissedTickBehavior;
 use crate::bounds::Bounds;
 use crate::compact_key::key_value;
 use crate::grpc::{MESSAGE_BYTES_MAX, Messages, Sink, frame};
+use crate::member::{Stopped, header};
 use crate::proto::{
     self, EventType, FilterType, KeyValue, WatchCreateRequest, WatchKind, WatchRequest,
     WatchResponse,
 };
 use crate::status::{self, Status};
-use crate::{Stopped, header};
 
 /// Watches of one stream.
 const WATCHES_MAX: usize = 20_000;

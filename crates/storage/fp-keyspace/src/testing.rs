@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fp_base::{Gr, Identity};
-use fp_schema::{CUSTOM_RESOURCES, Origin, ResourceInfo, Scope, Segment, VersionInfo, openapi};
+use fp_schema::{CUSTOM_RESOURCES, Origin, ResourceInfo, Scope, Segment, VersionInfo, resource};
 
 /// A built-in resource without a descriptor.
 pub fn builtin(group: &str, resource: &str, namespaced: bool) -> ResourceInfo {
@@ -36,7 +36,7 @@ fn info(
         scale: None,
         columns: Vec::new(),
         selectable: Vec::new(),
-        openapi: openapi::Source::None,
+        openapi: resource::Source::None,
     };
     let kind: Arc<str> = resource.trim_end_matches('s').into();
     ResourceInfo {

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fp_etcd::frame;
+use fp_store::Watcher;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE};
 use http::{Request, Response};
 use http_body::Frame;
@@ -30,10 +31,13 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::client::answers::Answers;
+use self::answers::{Answers, unspoken};
 use crate::fault::{Fault, chain, code};
 use crate::servers::{Endpoint, Servers};
 use crate::tls::{self, H2};
+
+pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
+pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// How long one server is dialled.
 const DIAL_PATIENCE: Duration = Duration::from_secs(3);
@@ -317,6 +321,7 @@ impl Client {
 }
 
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 async fn encrypt(
@@ -366,10 +371,6 @@ async fn send(
         let what = unspoken(refused.error());
         if unsent { Fault::Unreachable { what, for_good: false } } else { Fault::Lost(what) }
     })
-}
-
-fn unspoken(e: &hyper::Error) -> String {
-    format!("connection lost: {}", chain(e))
 }
 
 impl Stream {

@@ -12,8 +12,10 @@ use fp_etcd::proto::{
 use fp_store::Error;
 use tokio::time::sleep;
 
+use crate::client::{RANGE, TXN};
 use crate::fault::Fault;
-use crate::{RANGE, Shared, TXN, rows};
+use crate::rows;
+use crate::shared::Shared;
 
 const COMPACT: &str = "/etcdserverpb.KV/Compact";
 /// Kubernetes' key: its version is the number of the round, its value the revision compacted to.

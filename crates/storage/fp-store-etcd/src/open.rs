@@ -8,8 +8,7 @@ use fp_etcd::proto::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::TXN;
-use crate::client::Client;
+use crate::client::{Client, TXN};
 use crate::fault::{Fault, code};
 use crate::servers::{Servers, ServersError};
 

@@ -14,9 +14,11 @@ use fp_etcd::proto::{
 };
 use fp_store::{Compare, Error, Key, Life, Op, Outcome, Txn, VALUE_BYTES_MAX};
 
+use crate::client::{RANGE, TXN};
 use crate::fault::Fault;
 use crate::lease::named::{About, about};
-use crate::{RANGE, Shared, TXN, TXN_OPS_MAX, rows};
+use crate::shared::Shared;
+use crate::{TXN_OPS_MAX, rows};
 
 /// `Compare.target`.
 const CREATE: i32 = 1;

@@ -17,10 +17,11 @@ use fp_store::{Batch, Error, Watcher, prefix_end};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use self::assemble::{Assembler, Step};
 use crate::client::Stream;
 use crate::fault::{Fault, code};
-use crate::watch::assemble::{Assembler, Step};
-use crate::{Shared, rows};
+use crate::rows;
+use crate::shared::Shared;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
 /// How long the events of a new revision are waited for before progress is asked for.

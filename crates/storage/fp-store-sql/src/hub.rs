@@ -6,13 +6,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use fp_base::Revision;
-use fp_store::{Batch, Error, Event, Watcher};
+use fp_store::{Batch, Error, Event};
 use parking_lot::RwLock;
 use tokio::sync::watch;
-
-use crate::{Shared, postgres, rows};
 
 /// About how many events a batch from the ring has at most; a commit is never split.
 const BATCH_EVENTS_MAX: usize = 2_000;
@@ -21,16 +18,16 @@ const EVENT_BYTES: usize = 160;
 
 pub(crate) struct Hub {
     ring: RwLock<Ring>,
-    head: watch::Sender<Head>,
+    pub(crate) head: watch::Sender<Head>,
     /// Turns true with `head.closed`. It is a channel of its own, so that tasks that only wait for
     /// the end do not wake on every commit.
     ended: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-struct Head {
+pub(crate) struct Head {
     revision: Revision,
-    closed: bool,
+    pub(crate) closed: bool,
 }
 
 struct Ring {
@@ -47,7 +44,7 @@ struct Commit {
     n_bytes: usize,
 }
 
-enum Found {
+pub(crate) enum Found {
     Batch(Batch),
     UpToDate,
     /// The ring no longer has it.
@@ -108,7 +105,7 @@ impl Hub {
         self.ended.send_replace(true);
     }
 
-    fn find(&self, prefix: &str, cursor: Revision) -> Found {
+    pub(crate) fn find(&self, prefix: &str, cursor: Revision) -> Found {
         let commits = {
             let ring = self.ring.read();
             if cursor < ring.floor {
@@ -153,80 +150,6 @@ impl Ring {
             take
         };
         self.commits.range(start..).take_while(few).cloned().collect()
-    }
-}
-
-/// Where a watcher that is behind the ring reads on.
-#[derive(Clone)]
-pub(crate) enum Log {
-    Sqlite(Arc<Shared>),
-    Postgres(Arc<postgres::Shared>),
-}
-
-impl Log {
-    fn hub(&self) -> &Hub {
-        match self {
-            Self::Sqlite(shared) => &shared.hub,
-            Self::Postgres(shared) => &shared.hub,
-        }
-    }
-
-    async fn page(&self, prefix: &Arc<str>, cursor: Revision) -> Result<Batch, Error> {
-        match self {
-            Self::Sqlite(shared) => {
-                let (prefix, last) = (prefix.clone(), shared.hub.head()?);
-                let page = move |conn: &_| rows::log_page(conn, &prefix, cursor, last);
-                shared.readers.read(page).await
-            }
-            Self::Postgres(shared) => shared.log_page(prefix, cursor).await,
-        }
-    }
-}
-
-pub(crate) struct SqlWatcher {
-    log: Log,
-    head: watch::Receiver<Head>,
-    prefix: Arc<str>,
-    /// Everything up to here has been delivered.
-    cursor: Revision,
-}
-
-impl SqlWatcher {
-    /// Watches from revision `from` on, inclusive; `oldest` is the compact revision.
-    pub(crate) fn start(
-        log: Log,
-        prefix: &str,
-        from: Revision,
-        oldest: Revision,
-    ) -> Result<Box<dyn Watcher>, Error> {
-        let cursor = Revision(from.0 - 1).max(Revision::ZERO);
-        if cursor < oldest {
-            return Err(Error::Compacted { asked: from, oldest: oldest.next() });
-        }
-        let head = log.hub().head.subscribe();
-        Ok(Box::new(Self { log, head, prefix: prefix.into(), cursor }))
-    }
-}
-
-#[async_trait]
-impl Watcher for SqlWatcher {
-    async fn next(&mut self) -> Result<Batch, Error> {
-        loop {
-            if self.head.borrow_and_update().closed {
-                return Err(Error::closed());
-            }
-            let batch = match self.log.hub().find(&self.prefix, self.cursor) {
-                Found::Batch(batch) => batch,
-                Found::Behind => self.log.page(&self.prefix, self.cursor).await?,
-                Found::UpToDate => {
-                    // The sender lives in `log`, so this waits for a commit or the end.
-                    let _ = self.head.changed().await;
-                    continue;
-                }
-            };
-            self.cursor = batch.progress;
-            return Ok(batch);
-        }
     }
 }
 

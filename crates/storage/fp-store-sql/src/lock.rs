@@ -4,11 +4,12 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
 use crate::peers;
+use crate::place::beside;
 
 /// Held for as long as the file is open. The kernel lets go of it when the process ends, however
 /// it ends; the lock file itself stays, because removing it would race with the next holder.
@@ -22,22 +23,6 @@ pub(crate) enum LockError {
         pids: Vec<u32>,
     },
     Io(io::Error),
-}
-
-/// The path of a file that belongs to the database: beside the file itself, not beside a link to
-/// it, so that all who open it meet there.
-pub(crate) fn beside(database: &Path, suffix: &str) -> io::Result<PathBuf> {
-    let found = match database.canonicalize() {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => {
-            let folder = database.parent().filter(|folder| *folder != Path::new(""));
-            let name = database.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-            folder.unwrap_or(Path::new(".")).canonicalize()?.join(name)
-        }
-        found => found?,
-    };
-    let mut path = found.into_os_string();
-    path.push(suffix);
-    Ok(path.into())
 }
 
 impl FileLock {

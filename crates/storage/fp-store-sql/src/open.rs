@@ -14,9 +14,9 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 use rustix::fs::{Access, access};
 
 use crate::expiry::Expiry;
-use crate::lock::{FileLock, LockError, beside};
+use crate::lock::{FileLock, LockError};
 use crate::peers::{HeadFile, JoinError, Listener, Notifier, Peers, Turns};
-use crate::place::Place;
+use crate::place::{Place, beside};
 use crate::reserve::{Reserve, reserve_index};
 use crate::rows;
 use crate::schema::{self, Unfit};

@@ -5,12 +5,10 @@
 
 use std::ffi::OsString;
 use std::fs::File;
-use std::io;
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, AtFlags, access, stat, statat};
-
-use crate::lock;
 
 /// The database, its log, and the log's index, as they were when the database was opened. SQLite
 /// keeps all three for as long as anybody has it open.
@@ -36,7 +34,7 @@ impl Place {
     pub(crate) fn of(database: &Path) -> io::Result<Self> {
         let database = std::path::absolute(database)?;
         // The others lie beside the file itself, the file may be reached by a link.
-        let (log, index) = (lock::beside(&database, "-wal")?, lock::beside(&database, "-shm")?);
+        let (log, index) = (beside(&database, "-wal")?, beside(&database, "-shm")?);
         let files = [&database, &log, &index].into_iter().map(|path| Known::find(path));
         let folder = folder_of(&database)?;
         Ok(Self { files: files.collect::<io::Result<_>>()?, folder, database })
@@ -88,4 +86,20 @@ fn folder_of(file: &Path) -> io::Result<Identity> {
 fn identity(folder: &File, name: &OsString) -> io::Result<Identity> {
     let found = statat(folder, name.as_os_str(), AtFlags::empty())?;
     Ok((found.st_dev, found.st_ino))
+}
+
+/// The path of a file that belongs to the database: beside the file itself, not beside a link to
+/// it, so that all who open it meet there.
+pub(crate) fn beside(database: &Path, suffix: &str) -> io::Result<PathBuf> {
+    let found = match database.canonicalize() {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => {
+            let folder = database.parent().filter(|folder| *folder != Path::new(""));
+            let name = database.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+            folder.unwrap_or(Path::new(".")).canonicalize()?.join(name)
+        }
+        found => found?,
+    };
+    let mut path = found.into_os_string();
+    path.push(suffix);
+    Ok(path.into())
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use crate::lock;
+use crate::place;
 
 /// The log may have to be moved into the file (16 MiB, see the writer), and as much again is for
 /// what is deleted until compaction has caught up.
@@ -28,7 +28,7 @@ const INDEX_BYTES: u64 = 512 << 10;
 /// Allocates the disk space that the index of the database's log may need. Otherwise SQLite would
 /// extend it during a commit, and if the disk was full, the commit's outcome would be unknown.
 pub(crate) fn reserve_index(database: &Path) -> io::Result<()> {
-    let path = lock::beside(database, "-shm")?;
+    let path = place::beside(database, "-shm")?;
     let file = OpenOptions::new().write(true).open(path)?;
     let taken = fallocate(&file, FallocateFlags::empty(), 0, INDEX_BYTES);
     // If this process closed the file, it would lose the locks that SQLite holds on it.
@@ -44,7 +44,7 @@ pub(crate) struct Reserve {
 
 impl Reserve {
     pub(crate) fn of(database: &Path) -> io::Result<Self> {
-        let path = lock::beside(database, ".reserve")?;
+        let path = place::beside(database, ".reserve")?;
         let is_kept = path.metadata().is_ok_and(|found| found.len() >= RESERVE_BYTES);
         Ok(Self { path, is_kept, next_try: Instant::now() + FIRST_TRY_AFTER })
     }

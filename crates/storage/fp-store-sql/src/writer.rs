@@ -5,6 +5,7 @@
 //! nothing is acknowledged after it until the file is opened again, because the kernel reports a
 //! failed sync only once. Every transaction that writes holds the turn among our processes.
 
+mod error;
 mod follow;
 pub(crate) mod room;
 mod statements;
@@ -15,11 +16,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use fp_base::Revision;
-use fp_store::{Error, Event, LeaseId, Outcome};
+use fp_store::{Error, LeaseId, Outcome};
+use rusqlite::Connection;
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, ErrorCode};
 
-use crate::Shared;
+use self::error::{Fatal, Fault, is_busy, is_full};
+use self::statements::Statements;
 use crate::compact::{self, Compactor, Window};
 use crate::expiry::{self, Expiry};
 use crate::open::Writing;
@@ -28,7 +30,7 @@ use crate::queue::{Gather, Queue, Write};
 use crate::readers;
 use crate::record::{Job, LeaseRow, end_of_lease};
 use crate::reserve::Reserve;
-use crate::writer::statements::Statements;
+use crate::sqlite::shared::Shared;
 
 /// A checkpoint is due when the WAL has so many pages (16 MiB) ...
 const CHECKPOINT_PAGES: i32 = 4 << 10;
@@ -49,67 +51,6 @@ const FREE_MEMORY_EVERY: Duration = Duration::from_secs(30);
 const QUIET_ROWS: i64 = 1000;
 /// After a commit failed, expiry is tried again so much later.
 const EXPIRE_RETRY: Duration = Duration::from_secs(1);
-
-/// The end of the store.
-type Fatal = Box<dyn std::error::Error + Send + Sync>;
-
-/// Why a transaction did not end well.
-enum Fault {
-    /// Not begun: it was never our turn, or the file is not where it was.
-    NotBegun(String),
-    /// Rolled back: nothing is written.
-    Unwritten(rusqlite::Error),
-    /// It may be written or not.
-    Unknown(Fatal),
-}
-
-impl From<rusqlite::Error> for Fault {
-    fn from(e: rusqlite::Error) -> Self {
-        Self::Unwritten(e)
-    }
-}
-
-impl Fault {
-    /// What those are answered who waited for it. One error answers many, and SQLite's cannot be
-    /// cloned.
-    fn unwritten(&self) -> Error {
-        let (what, source) = match self {
-            Self::NotBegun(what) => (what.clone(), None),
-            Self::Unwritten(e) if is_full(e) => {
-                ("no space is left on its disk".to_owned(), Some(e.to_string().into()))
-            }
-            Self::Unwritten(e) => {
-                (format!("the commit was rolled back ({e})"), Some(e.to_string().into()))
-            }
-            Self::Unknown(e) => return Error::Unknown(Some(e.to_string().into())),
-        };
-        Error::Unavailable { what, source }
-    }
-}
-
-/// What a group of transactions does beside its rows, done after the commit.
-struct Effects {
-    now: Instant,
-    now_ms: i64,
-    /// The newest revision so far.
-    head: Revision,
-    events: Vec<Event>,
-    /// Rows that expire.
-    expiries: Vec<(i64, Instant)>,
-    /// Leases that were granted, their ends in milliseconds since 1970, and when that is.
-    leases: Vec<(LeaseId, i64, Instant)>,
-    /// Others have committed more than `events` holds: watchers read it from the table.
-    skips: bool,
-}
-
-impl Effects {
-    /// Of a group that begins now, at `head`.
-    fn new(head: Revision) -> Self {
-        let (now, now_ms) = (Instant::now(), expiry::wall_ms());
-        let (events, expiries, leases) = (Vec::new(), Vec::new(), Vec::new());
-        Self { now, now_ms, head, events, skips: false, expiries, leases }
-    }
-}
 
 struct Writer<'c> {
     conn: &'c Connection,
@@ -509,12 +450,4 @@ impl Writer<'_> {
 /// against the sync it saves, and a lone writer never waits.
 fn gathering(n_writes: usize, commit_time: Duration) -> Gather {
     Gather { n_writes, at_most: (commit_time / 4).min(GATHER_MAX) }
-}
-
-fn is_full(e: &rusqlite::Error) -> bool {
-    e.sqlite_error_code() == Some(ErrorCode::DiskFull)
-}
-
-fn is_busy(e: &rusqlite::Error) -> bool {
-    matches!(e.sqlite_error_code(), Some(ErrorCode::DatabaseBusy | ErrorCode::DatabaseLocked))
 }

@@ -22,11 +22,12 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use self::state::State;
+use crate::store::Store;
 use crate::{
-    Error, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Placed, Row, Store, Txn, Watcher,
+    Error, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Placed, Row, Txn, Watcher,
     check_key, check_prefix,
 };
-use state::State;
 
 /// Rows of a page while everything is read.
 const PAGE_ROWS: usize = 1_000;

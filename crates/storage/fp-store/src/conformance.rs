@@ -3,23 +3,23 @@
 //! Each property is a function that takes an empty store of its own; [`run_all`] runs them all.
 //! A property panics where it does not hold.
 
+mod calls;
 pub mod leases;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use fp_base::Revision;
 use futures_util::future::join_all;
 
+pub use self::calls::events_up_to;
+use self::calls::{PATIENCE, delete, get, head, list, next, put, row, set, watch};
+use crate::store::Store;
 use crate::{
-    Batch, Compare, Error, Event, EventKind, KEY_BYTES_MAX, Key, Life, ListQuery, Op, Outcome,
-    Page, Placed, Row, Store, Txn, VALUE_BYTES_MAX, Watcher,
+    Compare, Error, Event, EventKind, KEY_BYTES_MAX, Key, Life, ListQuery, Op, Outcome, Placed,
+    Row, Txn, VALUE_BYTES_MAX, Watcher,
 };
-
-/// The most that any single wait of the suite takes.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Runs every property, each on a store that `make` has just made.
 pub async fn run_all(make: impl AsyncFn() -> Arc<dyn Store>) {
@@ -655,62 +655,4 @@ pub async fn closing(store: Arc<dyn Store>) {
     let ended = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("the watch ends");
     assert!(is_closed(ended.unwrap_err()));
     store.close().await;
-}
-
-fn row(key: &str, value: &str, revision: Revision, created: Revision) -> Row {
-    let value = Bytes::copy_from_slice(value.as_bytes());
-    Row { key: key.into(), value, revision, created, life: Life::Forever }
-}
-
-fn set(key: &str, value: &str) -> Op {
-    let value = Bytes::copy_from_slice(value.as_bytes());
-    Op::Put { key: key.into(), value, life: Life::Forever }
-}
-
-async fn head(store: &Arc<dyn Store>) -> Revision {
-    store.head().await.expect("head")
-}
-
-async fn get(store: &Arc<dyn Store>, key: &str) -> Option<Row> {
-    store.get(key, Revision::ZERO).await.expect("get")
-}
-
-async fn list(store: &Arc<dyn Store>, query: ListQuery<'_>) -> Page {
-    store.list(query).await.expect("list")
-}
-
-async fn put(store: &Arc<dyn Store>, key: &str, value: &str) -> Revision {
-    write(store, set(key, value)).await.expect("a put takes a revision")
-}
-
-async fn delete(store: &Arc<dyn Store>, key: &str) -> Option<Revision> {
-    write(store, Op::Delete { key: key.into() }).await
-}
-
-async fn write(store: &Arc<dyn Store>, op: Op) -> Option<Revision> {
-    match store.commit(Txn { compares: Vec::new(), ops: vec![op] }).await.expect("commit") {
-        Outcome::Committed(revisions) => revisions.first().copied(),
-        failed => panic!("{failed:?}"),
-    }
-}
-
-async fn watch(store: &Arc<dyn Store>, prefix: &str, from: Revision) -> Box<dyn Watcher> {
-    store.watch(prefix, from).await.expect("watch")
-}
-
-async fn next(watcher: &mut Box<dyn Watcher>) -> Batch {
-    let batch = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("the watch goes on");
-    batch.expect("next")
-}
-
-/// All events until everything up to `last` has been delivered.
-pub async fn events_up_to(watcher: &mut Box<dyn Watcher>, last: Revision) -> Vec<Event> {
-    let mut events = Vec::new();
-    loop {
-        let batch = next(watcher).await;
-        events.extend(batch.events);
-        if batch.progress >= last {
-            return events;
-        }
-    }
 }

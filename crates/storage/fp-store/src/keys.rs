@@ -1,11 +1,8 @@
 //! What a key, a prefix and a transaction may be: the checks every backend makes first.
 
-use fp_base::Revision;
-use tokio::sync::mpsc::Sender;
-
 use crate::{
-    Compare, Error, KEY_BYTES_MAX, Key, LeaseId, Life, ListQuery, Op, Placed, Store, TXN_BYTES_MAX,
-    TXN_OPS_MAX, Txn, VALUE_BYTES_MAX,
+    Compare, Error, KEY_BYTES_MAX, Key, LeaseId, Life, Op, TXN_BYTES_MAX, TXN_OPS_MAX, Txn,
+    VALUE_BYTES_MAX,
 };
 
 /// A key is not empty, holds no NUL and has at most [`KEY_BYTES_MAX`] bytes.
@@ -100,60 +97,6 @@ impl Txn {
     /// Bytes of all keys and values that are written.
     pub fn size_bytes(&self) -> usize {
         self.ops.iter().map(Op::size_bytes).sum()
-    }
-}
-
-/// [`Store::count_range`] by reading pages.
-pub(crate) async fn count_by_list<S: Store + ?Sized>(
-    store: &S,
-    from: &str,
-    end: Option<&str>,
-    mut at: Revision,
-) -> Result<u64, Error> {
-    const PAGE_ROWS: usize = 1_000;
-    // The last key below `from` that a page may start after is not known: `from` is looked at
-    // alone.
-    let mut n = 0;
-    let mut after = from.strip_suffix('\0').unwrap_or(from).to_owned();
-    if at == Revision::ZERO {
-        at = store.head().await?;
-    }
-    if after == from && check_key(from).is_ok() && end.is_none_or(|end| from < end) {
-        n += u64::from(store.get(from, at).await?.is_some());
-    }
-    loop {
-        let start_after = (!after.is_empty()).then_some(&*after);
-        let query = ListQuery { prefix: "", start_after, limit: PAGE_ROWS, at };
-        let page = store.list(query).await?;
-        let within = page.rows.iter().take_while(|row| end.is_none_or(|end| &*row.key < end));
-        let n_within = within.count();
-        n += n_within as u64;
-        match page.rows.last() {
-            Some(last) if page.more && n_within == page.rows.len() => after = last.key.to_string(),
-            _ => return Ok(n),
-        }
-    }
-}
-
-/// [`Store::read_all`] by reading pages.
-pub(crate) async fn read_by_list<S: Store + ?Sized>(
-    store: &S,
-    prefix: &str,
-    to: Sender<Vec<Placed>>,
-) -> Result<Revision, Error> {
-    const PAGE_ROWS: usize = 1_000;
-    let (mut at, mut n, mut last) = (Revision::ZERO, 0, None::<Key>);
-    loop {
-        let query = ListQuery { prefix, start_after: last.as_deref(), limit: PAGE_ROWS, at };
-        let page = store.list(query).await?;
-        at = page.revision;
-        last = page.rows.last().filter(|_| page.more).map(|row| row.key.clone());
-        let placed = |(place, row)| Placed { place, row };
-        let rows: Vec<_> = (n..).zip(page.rows).map(placed).collect();
-        n += rows.len();
-        if to.send(rows).await.is_err() || last.is_none() {
-            return Ok(at);
-        }
     }
 }
 

@@ -13,16 +13,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use fp_base::Revision;
-use tokio::sync::mpsc::Sender;
+
+pub use cache::CachedStore;
+pub use keys::{check_key, check_prefix, prefix_end};
+pub use memory::MemoryStore;
+pub use store::Store;
 
 mod cache;
 pub mod conformance;
 mod keys;
 pub mod memory;
-
-pub use cache::CachedStore;
-pub use keys::{check_key, check_prefix, prefix_end};
-pub use memory::MemoryStore;
+mod store;
 
 /// Keys are UTF-8 without NUL; a prefix is a key's beginning.
 pub type Key = Arc<str>;
@@ -256,64 +257,4 @@ pub const BATCH_BYTES_MAX: usize = 1 << 20;
 pub struct Batch {
     pub events: Vec<Event>,
     pub progress: Revision,
-}
-
-#[async_trait]
-pub trait Store: Send + Sync + 'static {
-    fn limits(&self) -> Limits {
-        Limits {
-            txn_ops_max: TXN_OPS_MAX,
-            txn_takes_one_revision: false,
-            txn_keys_are_distinct: false,
-        }
-    }
-    /// The newest revision, at a moment after the call began.
-    async fn head(&self) -> Result<Revision, Error>;
-    /// One key; `at` zero is the newest.
-    async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error>;
-    async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error>;
-    /// Sends every live key that begins with `prefix`, and returns the revision at which it read
-    /// them. They come in whatever order is fastest.
-    async fn read_all(&self, prefix: &str, to: Sender<Vec<Placed>>) -> Result<Revision, Error> {
-        keys::read_by_list(self, prefix, to).await
-    }
-    /// How many live keys begin with `prefix`, at `at` (zero: now).
-    async fn count(&self, prefix: &str, at: Revision) -> Result<u64, Error>;
-    /// How many live keys are from `from` on and before `end` (`None`: to the last), at `at` (zero:
-    /// now). Bounds may be any strings. This one reads them all; a backend may know better.
-    async fn count_range(&self, from: &str, end: Option<&str>, at: Revision) -> Result<u64, Error> {
-        keys::count_by_list(self, from, end, at).await
-    }
-    /// Bytes that the store takes on its disk, where that is known.
-    async fn size_bytes(&self) -> Result<Option<u64>, Error> {
-        Ok(None)
-    }
-    async fn commit(&self, txn: Txn) -> Result<Outcome, Error>;
-    /// What would stand in the way of a write, as far as that can be told at little cost and
-    /// without one.
-    async fn check_writable(&self) -> Result<(), Error> {
-        Ok(())
-    }
-    /// A lease that is there.
-    async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error>;
-    /// The live keys under a lease, in order.
-    async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error>;
-    /// The leases that are there, in order.
-    async fn leases(&self) -> Result<Vec<LeaseId>, Error>;
-    /// Events of keys that begin with `prefix`, from revision `from` on, inclusive.
-    /// `Error::Compacted` when `from` is at or below the compact revision, now or, from the
-    /// watcher, once the watcher has fallen behind it. A `from` in the future is waited for.
-    async fn watch(&self, prefix: &str, from: Revision) -> Result<Box<dyn Watcher>, Error>;
-    /// Forgets history below `at`; live keys and the state at `at` stay. Returns the compact
-    /// revision in force, which is later than `at` if it was before; `Future` for one to come.
-    async fn compact(&self, at: Revision) -> Result<Revision, Error>;
-    /// The compact revision: reads at or above it and watches above it are served.
-    async fn compacted(&self) -> Result<Revision, Error>;
-    /// Waits until the store serves no more, because it was closed or because it must be opened
-    /// again, and answers why. A store that recovers by itself never ends.
-    async fn ended(&self) -> String {
-        std::future::pending().await
-    }
-    /// Flushes and closes; later calls get `Unavailable`.
-    async fn close(&self);
 }

@@ -16,9 +16,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::store::Store;
 use crate::{
     Batch, Compare, Error, Event, EventKind, Key, Lease, LeaseId, LeaseIs, Life, ListQuery, Op,
-    Outcome, Page, Row, Store, Txn, Watcher, check_key, check_prefix,
+    Outcome, Page, Row, Txn, Watcher, check_key, check_prefix,
 };
 
 /// A store in memory. Clones of the `Arc` that `new` returns share it.

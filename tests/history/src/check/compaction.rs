@@ -1,7 +1,7 @@
 //! What is compacted is refused, what is not is served, and the answers say how far it is.
 
 use super::log::compactions;
-use super::{Found, Property};
+use super::violation::{Found, Property};
 use crate::model::{Answer, Call, End, History, Request, Stream};
 
 pub(super) fn check(history: &History, found: &mut Found) {

@@ -2,7 +2,7 @@
 //! after it was over.
 
 use super::log::Log;
-use super::{Found, Property};
+use super::violation::{Found, Property};
 use crate::model::{Answer, Call, History, Request, Row, Txn};
 
 pub(super) fn check(history: &History, log: &Log, found: &mut Found) {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::log::Log;
-use super::{Found, Property};
+use super::violation::{Found, Property};
 use crate::model::{Answer, History, Kind, Row};
 
 /// Clocks and schedulers are not exact; a lease that ends so much early is not a fault.

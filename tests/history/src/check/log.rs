@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::{Found, Property};
+use super::violation::{Found, Property};
 use crate::model::{Answer, Call, Compare, History, Kind, Request, Row};
 
 /// A key from one write to the next.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use super::log::Log;
-use super::{Found, Property};
+use super::violation::{Found, Property};
 use crate::model::{End, Event, History, Kind, Stream};
 
 pub(super) fn check(history: &History, log: &Log, found: &mut Found) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::{N_KEYS, PREFIX, Traffic};
+use super::traffic::{N_KEYS, PREFIX, Traffic};
 use crate::dice::Dice;
 use crate::model::{Answer, Compare, Request, Txn, Write};
 

@@ -8,7 +8,7 @@ use fp_base::Revision;
 use fp_store::{Batch, Error, Watcher};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{PATIENCE, PREFIX, Traffic};
+use super::traffic::{PATIENCE, PREFIX, Traffic};
 use crate::dice::Dice;
 use crate::model::{Answer, Request, show_event};
 use crate::servers::our_event;

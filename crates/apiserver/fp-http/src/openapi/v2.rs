@@ -3,8 +3,9 @@
 
 use fp_builtin::openapi::described;
 use fp_object::json;
-use fp_schema::openapi::v2::{self as openapi, gnostic};
-use fp_schema::openapi::{Listing, Source};
+use fp_schema::openapi::v2::gnostic;
+use fp_schema::openapi::{Listing, v2 as openapi};
+use fp_schema::resource::Source;
 use fp_schema::{ResourceInfo, VersionInfo};
 use http::HeaderMap;
 use http::header::ACCEPT;

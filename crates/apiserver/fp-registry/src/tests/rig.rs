@@ -8,7 +8,7 @@ use fp_base::{ClusterName, ClusterScope, Gr, Identity, Revision};
 use fp_informer::{Entry, Informer, ObjectKey};
 use fp_keyspace::{Layout, PREFIX};
 use fp_object::{Object, json};
-use fp_schema::{Origin, ResourceInfo, Scope, Segment, VersionInfo, openapi};
+use fp_schema::{Origin, ResourceInfo, Scope, Segment, VersionInfo, resource};
 use fp_store::{Life, MemoryStore, Op, Outcome, Store, Txn};
 use fp_store_sql::SqliteStore;
 use tokio::task::JoinHandle;
@@ -240,7 +240,7 @@ fn info(gr: Gr, segment: Segment, origin: Origin) -> ResourceInfo {
         scale: None,
         columns: Vec::new(),
         selectable: Vec::new(),
-        openapi: openapi::Source::None,
+        openapi: resource::Source::None,
     };
     ResourceInfo {
         gr,

@@ -12,8 +12,8 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use serde_json::{Value, json};
 
-use crate::action::{self, Action, Plan, Target};
-use crate::world::{cluster_scoped, gvr};
+use crate::action::{self, Action, Plan};
+use crate::world::{Target, cluster_scoped, gvr};
 
 /// Where identities are kept unless the export says otherwise.
 pub const SECRET_NAMESPACE: &str = "kcp-system";

@@ -8,7 +8,8 @@ use fp_kcp::api::{self, ResourceLock};
 use fp_kcp::names;
 use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_schema::crd::names::{self as crd_names, Taken};
+use fp_schema::crd::names::Taken;
+use fp_schema::crd::{conditions, names as crd_names};
 
 use crate::action::{self, Plan};
 use crate::world::{cluster_scoped, gvr, seconds, since_secs};
@@ -66,16 +67,16 @@ pub fn has_finalizer(crd: &Object) -> bool {
 
 /// The CRD with the condition Terminating, if it has none yet.
 pub fn terminating(crd: &Object, now: &str) -> Option<Object> {
-    if crd_names::is_true(crd, "Terminating") {
+    if conditions::is_true(crd, "Terminating") {
         return None;
     }
     let mut new = crd.clone();
-    let condition = crd_names::Condition {
+    let condition = conditions::Condition {
         status: true,
         reason: "InstanceDeletionInProgress".into(),
         message: "CustomResource deletion is in progress".into(),
     };
-    crd_names::set_condition(&mut new, "Terminating", &condition, now);
+    conditions::set_condition(&mut new, "Terminating", &condition, now);
     Some(new)
 }
 

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
+use fp_informer::Entry;
 use fp_object::meta::Meta;
 use fp_object::object_meta::owners;
 use fp_object::{Object, Value};
@@ -117,6 +118,13 @@ pub fn without_owners(object: &mut Object, uids: &HashSet<String>) {
     } else {
         object.set_meta("ownerReferences", kept);
     }
+}
+
+/// Whether an object has a finalizer of the collector.
+pub fn waits(entry: &Entry) -> bool {
+    let has =
+        |object: &Object| object.finalizers().iter().any(|f| [ORPHAN, FOREGROUND].contains(f));
+    may_wait(&entry.json) && has(&entry.metadata())
 }
 
 #[cfg(test)]

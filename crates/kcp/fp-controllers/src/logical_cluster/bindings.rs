@@ -1,45 +1,18 @@
 //! The APIBindings that a workspace's types promise: made while it initializes, and kept up to
 //! date for types whose lifecycle is `Maintain`.
 
-use std::sync::Arc;
-
 use fp_base::ClusterName;
-use fp_kcp::api::{ApiExportSpec, ExportRef, PermissionClaim};
+use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
 use fp_kcp::conditions::{self, Condition};
+use fp_kcp::hash;
 use fp_kcp::names::{self, condition};
-use fp_kcp::{api, hash};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::plan::{Snapshot, create};
-use crate::action::{self, Action};
+use super::snapshot::{Promised, Snapshot, Wanted};
+use crate::action::{self, Action, create};
 use crate::world::{cluster_scoped, gvr};
-
-/// One export that a type of the closure binds by default. `export.path` is filled in.
-pub struct Wanted {
-    pub export: ExportRef,
-    /// The APIExport, if it exists.
-    pub object: Option<Arc<Object>>,
-    pub maintain: bool,
-}
-
-/// What the closure of the workspace's type promises.
-pub struct Promised<'a> {
-    /// Why the type cannot be resolved, else its default bindings.
-    pub wanted: Result<Vec<Wanted>, String>,
-    /// The APIBindings of the cluster.
-    pub bindings: &'a [Object],
-}
-
-impl Promised<'_> {
-    fn binding_of(&self, export: &ExportRef) -> Option<&Object> {
-        self.bindings.iter().find(|b| {
-            b.text(&["spec", "reference", "export", "path"]) == Some(&export.path)
-                && b.text(&["spec", "reference", "export", "name"]) == Some(&export.export)
-        })
-    }
-}
 
 /// Adds the bindings that are due to `made`, and takes `system:apibindings` out of `left` when all
 /// are bound.

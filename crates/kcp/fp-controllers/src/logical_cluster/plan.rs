@@ -6,7 +6,7 @@
 //! controller for each, which meet at this one object; here one pass makes one write of it.
 
 use fp_base::ClusterName;
-use fp_kcp::api::{self, LogicalClusterSpec, Phase};
+use fp_kcp::api::{self, LogicalClusterSpec, Phase, UserInfo};
 use fp_kcp::clusters::is_marked_inactive;
 use fp_kcp::conditions::{self, Condition};
 use fp_kcp::names::{self, condition};
@@ -14,32 +14,15 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::bindings::{self, Promised};
-use crate::action::{self, Action, Plan};
-use crate::workspace::plan::trim_owner;
+use super::bindings;
+use super::snapshot::Snapshot;
+use crate::action::{self, Action, Plan, create};
 use crate::world::{cluster_scoped, gvr};
 
 /// The initializer of `root:universal`, which this server acts for.
 pub const UNIVERSAL: &str = "root:universal";
 /// The namespaces of a universal workspace.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
-
-/// Everything a pass looks at.
-pub struct Snapshot<'a> {
-    pub cluster: ClusterName,
-    pub object: &'a Object,
-    pub shard_name: &'a str,
-    pub external_url: &'a str,
-    /// Names of the namespaces there are.
-    pub namespaces: &'a [String],
-    /// The ClusterRoleBinding `workspace-admin` exists.
-    pub has_admin: bool,
-    /// What the type's default bindings need; `None` without a type.
-    pub promised: Option<Promised<'a>>,
-    pub now: &'a str,
-    /// Older than this, waiting is worth telling.
-    pub waited_long: bool,
-}
 
 pub fn plan(s: &Snapshot<'_>) -> Plan {
     let mut new = s.object.clone();
@@ -224,11 +207,6 @@ fn admin(s: &Snapshot<'_>) -> Option<Action> {
 /// The ClusterRoleBinding that makes the creator of a workspace its admin.
 pub const WORKSPACE_ADMIN: &str = "workspace-admin";
 
-pub(super) fn create(at: action::Target, object: Value) -> Action {
-    let Value::Object(object) = object else { unreachable!("callers build objects") };
-    Action::Create { at, object }
-}
-
 /// What `root:universal` promises and is not there yet.
 fn universal(s: &Snapshot<'_>) -> Vec<Action> {
     let missing = NAMESPACES.iter().filter(|n| !s.namespaces.iter().any(|have| have == *n));
@@ -241,4 +219,16 @@ fn universal(s: &Snapshot<'_>) -> Vec<Action> {
         create(cluster_scoped(&s.cluster, gvr::namespaces()), object)
     };
     missing.map(namespace).collect()
+}
+
+/// Once Ready, the owner annotation keeps the user's name only.
+pub fn trim_owner(object: &mut Object) {
+    let Some(owner) = object.annotation(names::OWNER) else { return };
+    match serde_json::from_str::<UserInfo>(owner) {
+        Ok(info) => {
+            let name_only = UserInfo { username: info.username, ..UserInfo::default() };
+            object.set_annotation(names::OWNER, &name_only.to_json());
+        }
+        Err(_) => drop(object.remove_at(&["metadata", "annotations", names::OWNER])),
+    }
 }

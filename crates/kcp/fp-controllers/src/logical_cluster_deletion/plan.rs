@@ -7,9 +7,8 @@ use fp_kcp::names::{self, condition};
 use fp_object::Object;
 use fp_object::meta::Meta;
 
-use crate::action::Target;
 use crate::content::Remaining;
-use crate::world::{cluster_scoped, gvr};
+use crate::world::{Target, cluster_scoped, gvr};
 
 pub fn target(cluster: &ClusterName) -> Target {
     cluster_scoped(cluster, gvr::logical_clusters())

@@ -5,9 +5,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use crate::action::Target;
 use crate::content::Remaining;
-use crate::world::{cluster_scoped, gvr};
+use crate::world::{Target, cluster_scoped, gvr};
 
 const FINALIZER: &str = "kubernetes";
 

@@ -5,8 +5,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use crate::action::{self, Action, Plan, Target};
-use crate::world::gvr;
+use crate::action::{self, Action, Plan};
+use crate::world::{Target, gvr};
 
 pub const SERVICE_ACCOUNT: &str = "default";
 pub const ROOT_CA: &str = "kube-root-ca.crt";

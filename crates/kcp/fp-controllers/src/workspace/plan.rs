@@ -15,56 +15,13 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::repair;
-use crate::action::{self, Action, Plan, Target};
-use crate::logical_cluster::plan::begin;
-use crate::world::{cluster_scoped, gvr};
+use super::snapshot::{ShardView, Snapshot, TypeView, canonical_path};
+use crate::action::{self, Action, Plan};
+use crate::logical_cluster::plan::{begin, trim_owner};
+use crate::world::{Target, cluster_scoped, gvr};
 
 /// A LogicalCluster that is missing for longer makes its Workspace unavailable.
 const DISAPPEARED_AFTER_SECS: i64 = 60;
-
-/// A Shard that may be chosen.
-#[derive(Clone, Debug)]
-pub struct ShardView {
-    pub name: String,
-    pub external_url: String,
-    pub labels: Vec<(String, String)>,
-}
-
-/// What the type of a Workspace asks for.
-#[derive(Clone, Debug)]
-pub struct TypeView {
-    /// Where the type is.
-    pub cluster: ClusterName,
-    pub initializers: Vec<String>,
-    pub terminators: Vec<String>,
-}
-
-/// Everything a pass looks at.
-pub struct Snapshot<'a> {
-    pub workspace: &'a Object,
-    pub cluster: ClusterName,
-    /// The path of the workspace that holds the Workspace, if its LogicalCluster exists.
-    pub parent_path: Option<&'a str>,
-    /// The LogicalCluster that belongs to the Workspace, if it exists.
-    pub child: Option<&'a Object>,
-    /// The cluster that the Workspace names belongs to somebody else.
-    pub is_taken: bool,
-    /// Shards that may be chosen: schedulable and selected.
-    pub candidates: &'a [ShardView],
-    /// The shard that was chosen, if it exists.
-    pub shard: Option<&'a ShardView>,
-    /// Why the type cannot be resolved, else what it asks for.
-    pub kind: Result<TypeView, String>,
-    /// A cluster name nobody has: used when one is due.
-    pub fresh_name: ClusterName,
-    /// A number to choose a shard by.
-    pub dice: usize,
-    /// RFC 3339, seconds, and as seconds since 1970.
-    pub now: &'a str,
-    pub now_secs: i64,
-    /// Since when the Workspace exists, in seconds since 1970.
-    pub since_secs: i64,
-}
 
 /// Whether a LogicalCluster belongs to the Workspace in `parent`. No other Workspace may change or
 /// delete it.
@@ -113,22 +70,6 @@ fn metadata(s: &Snapshot<'_>, new: &mut Object) {
     if phase == Phase::Ready && s.workspace.annotation(names::OWNER).is_some() {
         trim_owner(new);
     }
-}
-
-/// Once Ready, the owner annotation keeps the user's name only.
-pub fn trim_owner(object: &mut Object) {
-    let Some(owner) = object.annotation(names::OWNER) else { return };
-    match serde_json::from_str::<UserInfo>(owner) {
-        Ok(info) => {
-            let name_only = UserInfo { username: info.username, ..UserInfo::default() };
-            object.set_annotation(names::OWNER, &name_only.to_json());
-        }
-        Err(_) => drop(object.remove_at(&["metadata", "annotations", names::OWNER])),
-    }
-}
-
-pub(super) fn canonical_path(s: &Snapshot<'_>) -> String {
-    format!("{}:{}", s.parent_path.unwrap_or(s.cluster.as_str()), s.workspace.name())
 }
 
 fn unschedulable(s: &Snapshot<'_>, new: &mut Object, why: String) {

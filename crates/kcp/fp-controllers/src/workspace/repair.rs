@@ -6,7 +6,7 @@ use fp_kcp::api::{self, WorkspaceSpec};
 use fp_kcp::{hash, names};
 use fp_object::meta::Meta;
 
-use super::plan::{Snapshot, canonical_path};
+use super::snapshot::{Snapshot, canonical_path};
 use crate::action::{self, Action};
 use crate::world::{cluster_scoped, gvr};
 

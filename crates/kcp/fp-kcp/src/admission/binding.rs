@@ -8,7 +8,8 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
-use super::{Readers, forbidden};
+use super::errors::forbidden;
+use super::readers::Readers;
 use crate::api::{self, ApiBindingSpec, ApiBindingStatus, BindingExport};
 use crate::names::{self, group};
 use crate::{conversion, hash, references};

@@ -8,7 +8,8 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
-use super::{Readers, forbidden};
+use super::errors::forbidden;
+use super::readers::Readers;
 use crate::names::{self, group};
 use crate::{hash, references};
 

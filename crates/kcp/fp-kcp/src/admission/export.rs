@@ -9,7 +9,8 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
-use super::{binding, forbidden};
+use super::binding;
+use super::errors::forbidden;
 use crate::api::{self, ApiExportSpec};
 use crate::conversion;
 use crate::names::group;

@@ -6,7 +6,7 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
-use super::forbidden;
+use super::errors::forbidden;
 
 pub struct Finalizer {
     pub plugin: &'static str,

@@ -12,7 +12,8 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
-use super::{Readers, forbidden};
+use super::errors::forbidden;
+use super::readers::Readers;
 use crate::api::{self, LogicalClusterSpec, LogicalClusterStatus, Phase, TypeRef};
 use crate::clusters::is_marked_inactive;
 use crate::names::{self, group, groups};

@@ -8,7 +8,7 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
-use super::{NO_LOGICAL_CLUSTER, forbidden};
+use super::errors::{NO_LOGICAL_CLUSTER, forbidden};
 use crate::directory::Paths;
 use crate::names::{self, group};
 

@@ -11,7 +11,7 @@ use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
-use super::forbidden;
+use super::errors::forbidden;
 use crate::names::{group, system};
 use crate::resolver::Tiers;
 

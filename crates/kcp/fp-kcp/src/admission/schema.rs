@@ -12,7 +12,7 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_verbs::pool::Pool;
 
-use super::forbidden;
+use super::errors::forbidden;
 use crate::bound;
 use crate::names::group;
 

@@ -5,55 +5,9 @@ use fp_admission::{Attributes, Operation, Plugin};
 use fp_object::status::Status;
 use fp_object::{Object, json};
 
-use super::{Readers, forbidden};
+use super::errors::forbidden;
+use super::readers::Readers;
 use crate::names::{group, groups};
-
-/// In bytes of JSON.
-#[derive(Clone, Copy, Debug)]
-pub struct SizeLimits {
-    pub of_workspace: u64,
-    pub of_all: u64,
-}
-
-impl Default for SizeLimits {
-    fn default() -> Self {
-        Self { of_workspace: u64::MAX, of_all: u64::MAX }
-    }
-}
-
-impl SizeLimits {
-    /// The last fifth of the total is kept for tenants who use little, because a tenant can create any
-    /// number of workspaces.
-    pub fn is_nearly_full(&self, of_all: u64) -> bool {
-        of_all >= self.of_all / 5 * 4
-    }
-
-    /// Whether a top-level workspace, with all below it, is too large to use the last fifth.
-    pub fn is_large_tenant(&self, bytes: u64) -> bool {
-        bytes > self.of_all / 10
-    }
-
-    /// Why nothing can be added to a workspace of this size.
-    pub fn refusal(&self, of_workspace: u64, of_all: u64) -> Option<String> {
-        let mib = |bytes: u64| bytes >> 20;
-        if of_workspace >= self.of_workspace {
-            return Some(format!(
-                "the objects of this workspace take {} MiB, and may take {} MiB: delete some, or ask an \
-                 administrator of the server to raise --max-workspace-mib",
-                mib(of_workspace),
-                mib(self.of_workspace)
-            ));
-        }
-        (of_all >= self.of_all).then(|| {
-            format!(
-                "the objects of all workspaces take {} MiB, and may take {} MiB: delete some, or ask an \
-                 administrator of the server to raise --max-total-mib",
-                mib(of_all),
-                mib(self.of_all)
-            )
-        })
-    }
-}
 
 pub struct SizeLimit(pub Readers);
 
@@ -95,7 +49,8 @@ fn is_exempt(attributes: &Attributes<'_>, object: &Object) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+
+    use crate::admission::counts::SizeLimits;
 
     #[test]
     fn what_is_full() {

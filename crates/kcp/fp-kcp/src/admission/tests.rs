@@ -1,17 +1,18 @@
 //! The whole chain over a small world, with the real authorizer.
 
-use super::sizes::SizeLimits;
-use super::*;
-use crate::indexes::Indexes;
-use crate::testing::{cluster, entry, key, object};
 use fp_admission::namespace::Namespace;
-use fp_admission::{Chain, Operation};
+use fp_admission::{Attributes, Chain, Operation};
 use fp_auth::union::{AllowGroups, Union};
 use fp_auth::{AUTHENTICATED, User};
 use fp_base::{Gr, Identity};
 use fp_informer::{Change, ChangeKind, TableId};
 use fp_schema::{Origin, ResourceInfo, Segment, Sub};
 use serde_json::{Value, json};
+
+use super::counts::SizeLimits;
+use super::*;
+use crate::indexes::Indexes;
+use crate::testing::{cluster, entry, key, object};
 
 const IDENTITY: &str = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
 

@@ -8,7 +8,8 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
-use super::{forbidden, logicalcluster};
+use super::errors::forbidden;
+use super::logicalcluster;
 use crate::names::groups;
 use crate::trusted::{Key, RULES, Rule, Source, Writer};
 

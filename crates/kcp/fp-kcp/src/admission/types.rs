@@ -12,7 +12,8 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use serde_json::json;
 
-use super::{NO_LOGICAL_CLUSTER, Readers, forbidden};
+use super::errors::{NO_LOGICAL_CLUSTER, forbidden};
+use super::readers::Readers;
 use crate::api::{self, TypeRef, WorkspaceSpec, WorkspaceTypeSpec};
 use crate::names::{self, group};
 use crate::references::{self, Recorded};

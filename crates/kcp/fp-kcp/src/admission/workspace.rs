@@ -7,7 +7,8 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
-use super::{NO_LOGICAL_CLUSTER, Readers, forbidden};
+use super::errors::{NO_LOGICAL_CLUSTER, forbidden};
+use super::readers::Readers;
 use crate::api::{self, MountRef, Phase, UserInfo, WorkspaceSpec};
 use crate::names::{self, group};
 

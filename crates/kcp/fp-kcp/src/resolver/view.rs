@@ -13,26 +13,24 @@ use fp_verbs::Resolved;
 use parking_lot::RwLock;
 
 use super::definitions::{Definition, Definitions, Origin};
-use super::local::Local;
-use super::unavailable;
 use crate::api::{ApiBindingSpec, ApiBindingStatus};
 
 /// What a binding brings. Equal contents are one allocation.
 #[derive(PartialEq, Eq, Hash, Debug)]
 pub struct BindingContent {
     /// Where the export was when it was bound, and its name.
-    export: (Option<ClusterName>, Arc<str>),
+    pub(super) export: (Option<ClusterName>, Arc<str>),
     deleting: bool,
-    resources: Vec<BoundRef>,
+    pub(super) resources: Vec<BoundRef>,
 }
 
 #[derive(PartialEq, Eq, Hash, Debug)]
-struct BoundRef {
+pub(super) struct BoundRef {
     gr: Gr,
     /// Name of the bound CRD.
     uid: Arc<str>,
     schema_name: Arc<str>,
-    identity: Identity,
+    pub(super) identity: Identity,
     /// Objects live in the CRD, not with another server.
     stored: bool,
 }
@@ -43,7 +41,7 @@ impl BoundRef {
         Origin::Bound { name: uid, schema_name, identity, terminating }
     }
 
-    fn is(&self, group: &str, resource: &str) -> bool {
+    pub(super) fn is(&self, group: &str, resource: &str) -> bool {
         *self.gr.group == *group && *self.gr.resource == *resource
     }
 }
@@ -76,86 +74,8 @@ impl BindingContent {
     }
 }
 
-/// One cluster's entry.
-#[derive(Default)]
-pub struct Cluster {
-    /// By binding name, sorted.
-    bindings: Vec<(Arc<str>, Arc<BindingContent>)>,
-    pub local: Local,
-    slot: Option<Arc<SharedView>>,
-}
-
-impl Cluster {
-    pub fn view(&self) -> Option<Arc<View>> {
-        self.slot.as_ref().map(|slot| slot.view.read().clone())
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.bindings.is_empty() && self.local.is_empty()
-    }
-
-    /// The export through which a resource is bound.
-    pub fn bound_export(
-        &self,
-        group: &str,
-        resource: &str,
-    ) -> Option<(Option<ClusterName>, Arc<str>)> {
-        let view = self.view()?;
-        // A binding may list what an earlier tier serves.
-        let served = match view.find(group, resource, None)? {
-            Resolved::Found(info) => Some(info.segment.clone()),
-            _ => None,
-        };
-        let is_served = |r: &BoundRef| match &served {
-            Some(segment) => *segment == Segment::Identity(r.identity.clone()),
-            None => true,
-        };
-        let has = |r: &BoundRef| r.is(group, resource) && is_served(r);
-        let mut bindings = self.bindings.iter().map(|(_, content)| content);
-        bindings
-            .find(|content| content.resources.iter().any(has))
-            .map(|content| content.export.clone())
-    }
-
-    pub fn binding_of(&self, group: &str, resource: &str) -> Option<Arc<str>> {
-        let has =
-            |content: &BindingContent| content.resources.iter().any(|r| r.is(group, resource));
-        self.bindings.iter().find(|(_, content)| has(content)).map(|(name, _)| name.clone())
-    }
-
-    /// Answers whether anything changed.
-    pub fn set_binding(&mut self, name: &Arc<str>, content: Option<Arc<BindingContent>>) -> bool {
-        let same =
-            |old: &Arc<BindingContent>| content.as_ref().is_some_and(|new| Arc::ptr_eq(old, new));
-        let at = self.bindings.binary_search_by(|(n, _)| n.cmp(name));
-        if at.is_ok_and(|i| same(&self.bindings[i].1)) {
-            return false;
-        }
-        match (at, content) {
-            (Ok(at), Some(content)) => self.bindings[at].1 = content,
-            (Ok(at), None) => drop(self.bindings.remove(at)),
-            (Err(at), Some(content)) => self.bindings.insert(at, (name.clone(), content)),
-            (Err(_), None) => return false,
-        }
-        self.bindings.shrink_to_fit();
-        true
-    }
-
-    /// Takes the view that fits the bindings.
-    pub fn renew(&mut self, views: &mut Views, build: &mut dyn FnMut(&ViewKey) -> View) {
-        let key = ViewKey(self.bindings.iter().map(|(_, content)| content.clone()).collect());
-        let old = self.slot.take();
-        if !self.bindings.is_empty() {
-            self.slot = Some(views.slot(key, build));
-        }
-        if let Some(old) = old {
-            views.left(old, self.slot.as_deref());
-        }
-    }
-}
-
 /// What a view is made of. Contents are shared, so identity is equality.
-pub struct ViewKey(Vec<Arc<BindingContent>>);
+pub struct ViewKey(pub(super) Vec<Arc<BindingContent>>);
 
 impl ViewKey {
     fn addresses(&self) -> impl Iterator<Item = *const BindingContent> {
@@ -185,8 +105,8 @@ impl Hash for ViewKey {
 
 /// A view that changes in place when a definition it uses does.
 pub struct SharedView {
-    key: Arc<ViewKey>,
-    view: RwLock<Arc<View>>,
+    pub(super) key: Arc<ViewKey>,
+    pub(super) view: RwLock<Arc<View>>,
 }
 
 /// All views and binding contents that clusters use.
@@ -212,7 +132,11 @@ impl Views {
         content
     }
 
-    fn slot(&mut self, key: ViewKey, build: &mut dyn FnMut(&ViewKey) -> View) -> Arc<SharedView> {
+    pub(super) fn slot(
+        &mut self,
+        key: ViewKey,
+        build: &mut dyn FnMut(&ViewKey) -> View,
+    ) -> Arc<SharedView> {
         if let Some(slot) = self.slots.get(&key) {
             return slot.clone();
         }
@@ -224,7 +148,7 @@ impl Views {
     }
 
     /// Notes that a cluster has left `old` for `new`.
-    fn left(&mut self, old: Arc<SharedView>, new: Option<&SharedView>) {
+    pub(super) fn left(&mut self, old: Arc<SharedView>, new: Option<&SharedView>) {
         let has_grown = new.is_some_and(|new| new.key.extends(&old.key));
         let outgrown = std::mem::replace(&mut self.outgrown, has_grown.then(|| old.clone()));
         self.release(old);
@@ -291,7 +215,7 @@ pub struct Served {
 }
 
 impl Served {
-    fn new(infos: Vec<Arc<ResourceInfo>>) -> Arc<Self> {
+    pub(super) fn new(infos: Vec<Arc<ResourceInfo>>) -> Arc<Self> {
         let mut hasher = DefaultHasher::new();
         for info in &infos {
             (info.content_hash, info.terminating, &info.gr).hash(&mut hasher);
@@ -307,7 +231,7 @@ impl Served {
     }
 }
 
-enum Found {
+pub(super) enum Found {
     Found(Arc<ResourceInfo>),
     /// A bound resource whose CRD is not there (or that another server has).
     Missing(Identity),
@@ -387,4 +311,10 @@ impl View {
             Found::Missing(of) => fits(of).then(|| Resolved::Unavailable(unavailable(gr))),
         })
     }
+}
+
+/// kcp's words for a bound resource whose CRD is not there.
+pub(super) fn unavailable(gr: &Gr) -> String {
+    let group = if gr.group.is_empty() { "core" } else { &gr.group };
+    format!("{}.{group} is currently unavailable", gr.resource)
 }

@@ -5,8 +5,8 @@ use fp_object::{Object, Value, names};
 use fp_schema::{Strategy, Sub};
 
 use super::secret::DATA_BYTES_MAX;
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const STRATEGY: Strategy = Strategy { validate, validate_update, ..PLAIN };
 

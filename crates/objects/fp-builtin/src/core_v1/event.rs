@@ -8,8 +8,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value, names, object_meta};
 use fp_schema::Strategy;
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 const REPORTING_INSTANCE_MAX: usize = 128;
 const ACTION_MAX: usize = 128;

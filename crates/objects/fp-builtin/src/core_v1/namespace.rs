@@ -6,8 +6,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value, names};
 use fp_schema::{Strategy, Sub};
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 /// The finalizer that every namespace is created with.
 pub const FINALIZER: &str = "kubernetes";

@@ -7,8 +7,8 @@ use fp_object::field::FieldError;
 use fp_object::{Object, Value, names, object_meta};
 use fp_schema::{Strategy, Sub};
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 pub const STRATEGY: Strategy = Strategy {
     prepare_create: |object| drop(object.remove("status")),

@@ -7,8 +7,8 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value, json, names, object_meta};
 use fp_schema::{Strategy, Sub};
 
-use crate::resources::PLAIN;
 use crate::rules;
+use crate::strategy::PLAIN;
 
 /// All values of a Secret or ConfigMap together, in bytes (`MaxSecretSize`).
 pub const DATA_BYTES_MAX: usize = 1024 * 1024;

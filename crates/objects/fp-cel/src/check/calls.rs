@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use super::{Callee, Checker, Ref};
-use crate::library::Overload;
+use super::Checker;
+use super::checked::{Callee, Ref};
+use crate::function::Overload;
 use crate::syntax::ast::{Id, Kind, Literal};
 use crate::types::Type;
 

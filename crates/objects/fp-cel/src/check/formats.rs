@@ -1,7 +1,7 @@
 //! Calls of `format` on literals: clauses and types are compared before anything is evaluated
 //! (`ext/formatting.go`). Members of literals below such a call may differ in type.
 
-use super::Checked;
+use super::checked::Checked;
 use crate::issue::Issues;
 use crate::library::{Clause, Piece, walk_format};
 use crate::syntax::ast::{Ast, Id, Kind, Literal};

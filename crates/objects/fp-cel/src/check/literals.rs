@@ -3,7 +3,8 @@
 use fp_object::duration;
 use fp_object::go::regexp::{Patterns, TOO_LARGE};
 
-use super::{Checked, formats};
+use super::checked::Checked;
+use super::formats;
 use crate::issue::Issues;
 use crate::syntax::ast::{Id, Kind, Literal};
 use crate::types::Type;

@@ -2,7 +2,7 @@
 
 use super::{Out, Run};
 use crate::error::EvalError;
-use crate::library::{Context, Overload};
+use crate::function::{Context, Overload};
 use crate::plan::Call;
 use crate::types::Type;
 use crate::value::{Map, Val};

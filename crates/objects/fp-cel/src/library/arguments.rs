@@ -4,8 +4,11 @@ use std::any::Any;
 use std::fmt;
 
 use crate::error::EvalError;
-use crate::program::COST_PER_CALL_MAX;
+use crate::limits::COST_PER_CALL_MAX;
+use crate::types::Type;
 use crate::value::{List, OpaqueValue, Val};
+
+pub(super) const TEXT: Type = Type::String;
 
 /// The most bytes of text that one call may make; a cost-limit error beyond. Go has no such limit
 /// where the cost of a call does not follow the size of its result (`replace`, `format`).

@@ -4,11 +4,11 @@ mod sort;
 
 use super::arguments::{check_cost, int, list};
 use super::lists::ORDERED;
-use super::{Function, Overload};
 use crate::cost::{
     CallEstimate, Estimate, LIST_CREATE, Node, Range, RuntimeCost, STRING_TRAVERSAL,
 };
 use crate::error::EvalError;
+use crate::function::{Function, Overload};
 use crate::types::Type;
 use crate::value::{List, Val, equal};
 

@@ -8,9 +8,9 @@ use fp_object::names::{name_is_dns_label, name_is_dns_subdomain};
 
 use super::arguments::{LibraryType, of, text};
 use super::charge::nominal;
-use super::{Call, Function, Overload};
 use crate::cost::{LIST_CREATE, Range, STRING_TRAVERSAL, STRUCT_CREATE};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 

@@ -1,7 +1,7 @@
 //! Costs that many functions have in common (`apiserver/pkg/cel/library/cost.go`).
 
-use super::Overload;
 use crate::cost::{CallEstimate, REGEX_LENGTH, Range, STRING_TRAVERSAL, factor};
+use crate::function::Overload;
 use crate::types::Type;
 use crate::value::{Map, Val};
 

@@ -9,8 +9,8 @@ use fp_object::strfmt::{is_base64, is_date, is_date_time, is_uuid};
 
 use super::arguments::{LibraryType, of, text, texts};
 use super::charge::{nominal, regex_cost};
-use super::{Call, Function, Overload};
 use crate::cost::{REGEX_LENGTH, STRING_TRAVERSAL};
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 

@@ -2,7 +2,7 @@
 
 use super::arguments::text;
 use super::charge::walk_same_size;
-use super::{Function, Overload};
+use crate::function::{Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 

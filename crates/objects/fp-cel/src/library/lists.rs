@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use super::arguments::list;
 use super::charge::scan;
-use super::{Call, Function, Overload};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::{Val, compare, equal};
 

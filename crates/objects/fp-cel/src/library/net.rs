@@ -8,9 +8,9 @@ use fp_object::go::quote;
 
 use super::arguments::{LibraryType, of, text};
 use super::charge::{nominal, walk, walk_twice};
-use super::{Function, Overload};
 use crate::cost::{Node, Range, STRING_TRAVERSAL, factor};
 use crate::error::EvalError;
+use crate::function::{Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 
@@ -43,7 +43,7 @@ const CIDR: Type = Type::Opaque(Cidr::NAME);
 const ADDRESS_BYTES: Range = Range::new(4, 16);
 
 pub fn functions() -> Vec<Function> {
-    let test = |name, id, holds: super::Call| {
+    let test = |name, id, holds: crate::function::Call| {
         Function::new(name, vec![nominal(Overload::member(id, &[IP], Type::Bool, holds))])
     };
     let from_text = |id, result, call| Overload::global(id, &[Type::String], result, call);

@@ -4,8 +4,8 @@ use fp_object::quantity::Quantity;
 
 use super::arguments::{LibraryType, int, of, text};
 use super::charge::{nominal, walk};
-use super::{Call, Function, Overload};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 

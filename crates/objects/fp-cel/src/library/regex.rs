@@ -2,9 +2,9 @@
 
 use super::arguments::{int, text, texts};
 use super::charge::regex_cost;
-use super::{Context, Function, Overload};
 use crate::cost::{CallEstimate, REGEX_LENGTH, Range, STRING_TRAVERSAL};
 use crate::error::EvalError;
+use crate::function::{Context, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 

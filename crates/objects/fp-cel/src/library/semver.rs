@@ -2,14 +2,13 @@
 
 mod version;
 
+pub use self::version::Version;
 use super::arguments::{LibraryType, of, text};
 use super::charge::{nominal, walk};
-use super::{Call, Function, Overload};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
-
-pub use version::Version;
 
 impl LibraryType for Version {
     const NAME: &'static str = "kubernetes.Semver";

@@ -1,9 +1,9 @@
 //! `sets.contains` and its like: lists compared as sets (`ext/sets.go`).
 
 use super::arguments::{check_cost, list};
-use super::{Function, Overload};
 use crate::cost::{Estimate, Range, RuntimeCost};
 use crate::error::EvalError;
+use crate::function::{Function, Overload};
 use crate::types::Type;
 use crate::value::{List, Val};
 

@@ -6,17 +6,14 @@ mod position;
 
 use fp_object::go::display_float;
 
-use super::arguments::{check_size, int, list, text, texts};
+pub use self::format::{Clause, Piece, walk as walk_format};
+use super::arguments::{TEXT, check_size, int, list, text, texts};
 use super::charge::{walk, walk_same_size, walk_twice};
-use super::{Call, Function, Overload};
 use crate::cost::{CallEstimate, Node, Range, STRING_TRAVERSAL, factor};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::{List, Val};
-
-pub use format::{Clause, Piece, walk as walk_format};
-
-const TEXT: Type = Type::String;
 
 pub fn functions() -> Vec<Function> {
     let simple = |name, id, call: Call| {

@@ -7,8 +7,8 @@ use fp_object::go::url::{Url, parse_request_uri, parse_url};
 
 use super::arguments::{LibraryType, lossy, of, text};
 use super::charge::{nominal, walk_same_size};
-use super::{Call, Function, Overload};
 use crate::error::EvalError;
+use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::{Key, Map, Val};
 

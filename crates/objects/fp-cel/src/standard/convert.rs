@@ -2,9 +2,10 @@
 
 use fp_object::duration;
 
-use super::{a, cost, unknown_to};
+use super::cost;
+use super::signatures::{a, unknown_to};
 use crate::error::EvalError;
-use crate::library::{Context, Function, Overload};
+use crate::function::{Context, Function, Overload};
 use crate::types::Type;
 use crate::value::time::{MAX_SECS, MIN_SECS, parse_timestamp};
 use crate::value::{Timestamp, Val, format_double, format_duration, format_timestamp};

@@ -4,9 +4,10 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{cost, list_of_a, unknown_to};
+use super::cost;
+use super::signatures::{list_of_a, unknown_to};
 use crate::error::EvalError;
-use crate::library::{Call, Context, Function, Overload};
+use crate::function::{Call, Context, Function, Overload};
 use crate::types::Type;
 use crate::value::time::{MAX_SECS, MIN_SECS};
 use crate::value::{Key, Map, Timestamp, Val, compare};

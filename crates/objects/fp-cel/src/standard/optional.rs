@@ -1,8 +1,8 @@
 //! Optional values (`cel/library.go`).
 
-use super::built_in;
+use super::signatures::built_in;
 use crate::error::EvalError;
-use crate::library::{Context, Function, Overload};
+use crate::function::{Context, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 use crate::value::time::MIN_SECS;

@@ -6,7 +6,7 @@ use jiff::tz::TimeZoneDatabase;
 use time::OffsetDateTime;
 
 use crate::error::EvalError;
-use crate::library::{Call, Context, Function, Overload};
+use crate::function::{Call, Context, Function, Overload};
 use crate::types::Type;
 use crate::value::time::civil;
 use crate::value::{Timestamp, Val};

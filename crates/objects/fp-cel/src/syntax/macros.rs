@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::ACCUMULATOR;
 use super::ast::{Comprehension, Id, Item, Kind, Literal};
-use super::parse::{Parsed, Parser};
+use super::parser::{Parsed, Parser};
 
 /// The accumulator as it was once called; no variable may have this name.
 const OLD_ACCUMULATOR: &str = "__result__";

@@ -4,7 +4,8 @@ mod primary;
 
 use super::ast::{Ast, Id, Kind, Literal};
 use super::lex::{self, Token, lex};
-use super::{MAX_CODE_POINTS, MAX_DEPTH, MAX_NODES, macros};
+use super::parser::{Parsed, Parser, RULES, Rule, Stop};
+use super::{MAX_CODE_POINTS, macros};
 use crate::issue::Issues;
 
 /// What an expression may start with, as the message lists it.
@@ -54,28 +55,6 @@ pub fn parse(text: &str) -> (Result<Ast, Issues>, usize) {
     (if parser.issues.is_empty() { Ok(parser.ast) } else { Err(parser.issues) }, n_nodes)
 }
 
-/// Parsing cannot go on; the reason is among the issues.
-pub(super) struct Stop;
-pub(super) type Parsed<T = Id> = Result<T, Stop>;
-
-/// The rules whose nesting is limited, each by itself.
-#[derive(Clone, Copy)]
-enum Rule {
-    Expr,
-    Relation,
-    Calc,
-    Member,
-}
-const RULES: usize = 4;
-
-pub(super) struct Parser<'t> {
-    tokens: Vec<Token<'t>>,
-    next: usize,
-    pub(super) ast: Ast,
-    pub(super) issues: Issues,
-    depth: [usize; RULES],
-}
-
 impl<'t> Parser<'t> {
     fn whole(&mut self) -> Parsed {
         let root = self.expr()?;
@@ -85,25 +64,6 @@ impl<'t> Parser<'t> {
             return self.unexpected(how, "<EOF>");
         }
         Ok(root)
-    }
-
-    fn peek(&self) -> Token<'t> {
-        // The end is never consumed.
-        self.tokens[self.next]
-    }
-
-    fn take(&mut self) -> Token<'t> {
-        let token = self.peek();
-        if token.kind != lex::Kind::End {
-            self.next += 1;
-        }
-        token
-    }
-
-    fn takes(&mut self, sign: &str) -> bool {
-        let found = self.peek().is(sign);
-        self.next += usize::from(found);
-        found
     }
 
     fn unexpected<T>(&mut self, how: &str, expected: &str) -> Parsed<T> {
@@ -136,39 +96,6 @@ impl<'t> Parser<'t> {
             return Ok(token);
         }
         self.unexpected("mismatched", expected)
-    }
-
-    /// Tells an error that does not end the parsing: the node stands for what was meant.
-    pub(super) fn error(&mut self, at: u32, message: impl Into<String>) -> Parsed {
-        self.issues.push(Some(at), message);
-        self.node(at, Kind::Literal(Literal::Null))
-    }
-
-    pub(super) fn node(&mut self, at: u32, kind: Kind) -> Parsed {
-        if self.ast.len() >= MAX_NODES {
-            self.issues.push(None, format!("expression node limit exceeded: {MAX_NODES}"));
-            return Err(Stop);
-        }
-        Ok(self.ast.push(at, kind))
-    }
-
-    pub(super) fn call(&mut self, at: u32, function: &str, args: &[Id]) -> Parsed {
-        let function = function.into();
-        self.node(at, Kind::Call { function, target: None, args: args.into() })
-    }
-
-    fn enter(&mut self, rule: Rule) -> Parsed<()> {
-        self.depth[rule as usize] += 1;
-        if self.depth[rule as usize] > MAX_DEPTH {
-            let message = format!("expression recursion limit exceeded: {MAX_DEPTH}");
-            self.issues.push(None, message);
-            return Err(Stop);
-        }
-        Ok(())
-    }
-
-    fn leave(&mut self, rule: Rule, n: usize) {
-        self.depth[rule as usize] -= n;
     }
 
     fn expr(&mut self) -> Parsed {
@@ -346,7 +273,7 @@ impl<'t> Parser<'t> {
     }
 
     /// Arguments up to the closing bracket.
-    fn args(&mut self) -> Parsed<Vec<Id>> {
+    pub(super) fn args(&mut self) -> Parsed<Vec<Id>> {
         let mut args = Vec::new();
         if self.takes(")") {
             return Ok(args);

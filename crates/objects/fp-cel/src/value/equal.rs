@@ -5,9 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use fp_object::Value;
 
-use super::list::List;
-use super::map::Map;
-use super::{Str, Timestamp, Val, read};
+use super::{List, Map, Str, Timestamp, Val, read};
 use crate::decl::ListKind;
 use crate::error::EvalError;
 

@@ -3,28 +3,10 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use fp_object::Value;
-
 use super::equal::{equal, map_key, scalar_key};
-use super::{Val, read};
-use crate::decl::{Decl, Kind, ListKind};
+use super::{List, Val, read};
+use crate::decl::{Kind, ListKind};
 use crate::error::EvalError;
-
-#[derive(Clone, Debug)]
-pub enum List<'a> {
-    /// A stored array and the declaration of its items.
-    Stored {
-        items: &'a [Value],
-        kind: &'a ListKind,
-        decl: &'a Decl,
-    },
-    Made(Arc<Vec<Val<'a>>>),
-    /// A stored array of this kind and what was added to it.
-    Joined {
-        items: Arc<Vec<Val<'a>>>,
-        kind: &'a ListKind,
-    },
-}
 
 impl<'a> From<Vec<Val<'a>>> for List<'a> {
     fn from(items: Vec<Val<'a>>) -> Self {
@@ -33,17 +15,6 @@ impl<'a> From<Vec<Val<'a>>> for List<'a> {
 }
 
 impl<'a> List<'a> {
-    pub fn len(&self) -> usize {
-        match self {
-            Self::Stored { items, .. } => items.len(),
-            Self::Made(items) | Self::Joined { items, .. } => items.len(),
-        }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// The item at an index within the list; an error when it is stored against its type.
     pub fn get(&self, index: usize) -> Result<Val<'a>, EvalError> {
         match self {

@@ -4,9 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE;
 use fp_object::{Value, go};
 
-use super::list::List;
-use super::map::Map;
-use super::{Val, time};
+use super::{List, Map, Val, time};
 use crate::decl::{Decl, Kind, ListKind};
 use crate::error::EvalError;
 

@@ -11,18 +11,16 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-pub use automaton::Regex;
 use regex_syntax::ParserBuilder;
 
+pub use self::automaton::Regex;
+pub use self::syntax::TOO_LARGE;
 use crate::Budget;
 
 /// How deep groups may nest (Go's `maxHeight`).
 const MAX_GROUPS: u32 = 250;
 /// Reading a byte of a pattern.
 const STEPS_OF_BYTE: u64 = 20;
-/// Why a pattern is refused whose budget is spent.
-pub const TOO_LARGE: &str = "expression too large, or the patterns of this definition are too large \
-                             together: use smaller repetitions and fewer Unicode classes";
 
 /// The patterns of one definition or one request, which share a budget. Each is compiled once.
 /// Clones share them, too.

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::splice::Member;
 use super::{Error, Parser};
+use crate::meta::Meta;
 
 /// Where the members of an object's `metadata` lie, and those of its annotations.
 #[derive(Default)]
@@ -163,6 +163,12 @@ impl Parser<'_> {
             }
         }
     }
+}
+
+/// Where a member's key (without quotes) and its value lie.
+pub(super) struct Member {
+    pub key: Range<usize>,
+    pub value: Range<usize>,
 }
 
 #[cfg(test)]

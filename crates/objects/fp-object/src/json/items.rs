@@ -1,7 +1,8 @@
 //! The items of an array while it is read.
 
-use super::VALUE_BYTES;
 use crate::Value;
+
+pub const VALUE_BYTES: usize = 32;
 
 /// How many items stand together: half a MiB of them.
 const CHUNK: usize = 16 << 10;

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 
-use super::check::Outline;
+use super::check::{Member, Outline};
 use super::{Error, MAX_DEPTH, Parser, decode_stored, decode_value, to_go_vec, write_go_text};
 use crate::meta::{CLUSTER, Meta};
 use crate::{Object, Value};
@@ -316,12 +316,6 @@ fn find<'a>(json: &[u8], members: &'a [Member], key: &str) -> Option<&'a Member>
     members.iter().find(|m| &json[m.key.clone()] == key.as_bytes())
 }
 
-/// Where a member's key (without quotes) and its value lie.
-pub(super) struct Member {
-    pub key: Range<usize>,
-    pub value: Range<usize>,
-}
-
 /// The members of the object that opens at `open`, or None where it is no plain object: another
 /// type, an escaped key, keys out of order (one may be there twice), or broken.
 fn members(json: &[u8], open: usize) -> Option<Vec<Member>> {
@@ -362,7 +356,7 @@ fn member(json: &[u8], at: usize) -> Option<(Member, Option<usize>)> {
 }
 
 /// The key (without quotes) of the member that starts at `at`, and where its value starts.
-fn key(json: &[u8], at: usize) -> Option<(Range<usize>, usize)> {
+pub(super) fn key(json: &[u8], at: usize) -> Option<(Range<usize>, usize)> {
     if json.get(at) != Some(&b'"') {
         return None;
     }

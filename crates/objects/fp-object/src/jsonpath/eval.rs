@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{Comparison, Filter, Slice, Step};
+use super::parse::{Comparison, Filter, Slice, Step};
 use crate::{Budget, Value};
 
 /// How many values one step may yield: `..` twice can name each value many times over.

@@ -1,6 +1,5 @@
 //! Text to steps.
 
-use super::{Comparison, Error, Filter, Slice, Step};
 use crate::{Value, go};
 
 /// How deep filters and unions may stand within each other.
@@ -212,4 +211,47 @@ fn filter<'a>(text: &'a str, nesting: usize, out: &mut Vec<Step>) -> Result<&'a 
     };
     out.push(Step::Filter(filter));
     Ok(rest)
+}
+
+/// Why text is no path.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(pub String);
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Step {
+    Field(String),
+    Wildcard,
+    /// `..`
+    Descend,
+    Slice(Slice),
+    Union(Vec<Vec<Step>>),
+    Filter(Filter),
+    /// A constant, on a filter's right side.
+    Literal(Value),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Slice {
+    pub(super) from: Option<i64>,
+    pub(super) to: Option<i64>,
+    /// `[n]`: one item.
+    pub(super) is_single: bool,
+    pub(super) step: Option<i64>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Filter {
+    pub(super) left: Vec<Step>,
+    pub(super) comparison: Option<(Comparison, Vec<Step>)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Comparison {
+    Less,
+    LessEqual,
+    Equal,
+    NotEqual,
+    GreaterEqual,
+    Greater,
 }

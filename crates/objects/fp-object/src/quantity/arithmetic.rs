@@ -1,26 +1,8 @@
 //! What Go's `Quantity` computes. Go keeps an amount as an `int64` with a scale where it can, else
 //! as a decimal, and tells which: only the first form converts to an integer.
 
-use super::decimal::Decimal;
-use super::{Error, Notation, Quantity};
-
-/// How Go would hold the amount.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
-    /// `value * 10^scale`, not reduced.
-    Int { value: i64, scale: i32 },
-    /// So many decimals after the point.
-    Dec { scale: i32 },
-}
-
-impl Form {
-    fn decimals(self) -> i32 {
-        match self {
-            Self::Int { scale, .. } => scale.saturating_neg(),
-            Self::Dec { scale } => scale,
-        }
-    }
-}
+use super::decimal::{Decimal, Error};
+use super::{Form, Notation, Quantity};
 
 impl Quantity {
     /// A whole number, in the notation that Kubernetes' expressions give it.

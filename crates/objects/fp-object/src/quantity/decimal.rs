@@ -2,7 +2,8 @@
 
 use std::cmp::Ordering;
 
-use super::{Error, MIN_EXPONENT};
+/// No part smaller than a nano is kept: it is rounded away from zero.
+pub(super) const MIN_EXPONENT: i32 = -9;
 
 /// How many digits a sum may have, so that `1e999999999 + 1` is refused.
 const MAX_SUM_DIGITS: usize = 10_000;
@@ -188,4 +189,20 @@ pub(super) fn divide_by_1024(digits: &[u8]) -> Option<Vec<u8>> {
         remainder %= 1024;
     }
     (remainder == 0).then_some(quotient)
+}
+
+/// Why text is no quantity, in Go's words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
+    )]
+    Format,
+    #[error("unable to parse quantity's suffix")]
+    Suffix,
+    #[error("unable to parse numeric part of quantity")]
+    Numeric,
+    /// No word of Go's, which would compute with gigabytes of digits.
+    #[error("quantity has too many digits")]
+    TooLong,
 }

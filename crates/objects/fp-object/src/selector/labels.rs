@@ -4,32 +4,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::requirement::{Operator, Requirement};
 use super::{Error, parse};
-use crate::field::{self, FieldError, Path};
+use crate::field::{FieldError, Path};
 use crate::meta::Meta;
 use crate::object_meta::validate_labels;
 use crate::{Object, Value, go, names};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operator {
-    In,
-    NotIn,
-    Equals,
-    DoubleEquals,
-    NotEquals,
-    Exists,
-    DoesNotExist,
-    GreaterThan,
-    LessThan,
-}
-
-/// One term of a selector.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Requirement {
-    key: String,
-    operator: Operator,
-    values: Vec<String>,
-}
 
 /// All requirements, and'ed. The default selects everything.
 #[derive(Clone, Debug, Default)]
@@ -221,96 +201,6 @@ impl Rule {
     }
 }
 
-impl Requirement {
-    /// Checks key, values and their number. The error is Kubernetes' message.
-    pub fn new(key: &str, operator: Operator, values: Vec<String>) -> Result<Self, String> {
-        use Operator::*;
-        let (key_path, values_path) = (Path::Root.child("key"), Path::Root.child("values"));
-        let mut errors = Vec::new();
-        errors.extend(check_key(key, key_path).err());
-        let wrong_count = match operator {
-            In | NotIn if values.is_empty() => {
-                Some("for 'in', 'notin' operators, values set can't be empty")
-            }
-            Equals | DoubleEquals | NotEquals if values.len() != 1 => {
-                Some("exact-match compatibility requires one single value")
-            }
-            Exists | DoesNotExist if !values.is_empty() => {
-                Some("values set must be empty for exists and does not exist")
-            }
-            GreaterThan | LessThan if values.len() != 1 => {
-                Some("for 'Gt', 'Lt' operators, exactly one value is required")
-            }
-            _ => None,
-        };
-        if let Some(detail) = wrong_count {
-            errors.push(FieldError::invalid(values_path, values.clone(), detail));
-        }
-        if matches!(operator, GreaterThan | LessThan) {
-            for (at, value) in values.iter().enumerate().filter(|(_, v)| v.parse::<i64>().is_err())
-            {
-                let detail = "for 'Gt', 'Lt' operators, the value must be an integer";
-                errors.push(FieldError::invalid(values_path.index(at), value.as_str(), detail));
-            }
-        }
-        for (at, value) in values.iter().enumerate() {
-            let messages = names::is_label_value(value);
-            if !messages.is_empty() {
-                errors.push(FieldError::invalid(
-                    values_path.index(at).key(key),
-                    value.as_str(),
-                    messages.join("; "),
-                ));
-            }
-        }
-        if errors.is_empty() {
-            Ok(Self { key: key.into(), operator, values })
-        } else {
-            Err(field::aggregate(&errors))
-        }
-    }
-
-    pub fn key(&self) -> &str {
-        &self.key
-    }
-
-    pub fn operator(&self) -> Operator {
-        self.operator
-    }
-
-    pub fn values(&self) -> &[String] {
-        &self.values
-    }
-}
-
-impl fmt::Display for Requirement {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut values: Vec<&str> = self.values.iter().map(String::as_str).collect();
-        values.sort_unstable();
-        let (key, values) = (&self.key, values.join(","));
-        match self.operator {
-            Operator::In => write!(f, "{key} in ({values})"),
-            Operator::NotIn => write!(f, "{key} notin ({values})"),
-            Operator::Equals => write!(f, "{key}={values}"),
-            Operator::DoubleEquals => write!(f, "{key}=={values}"),
-            Operator::NotEquals => write!(f, "{key}!={values}"),
-            Operator::Exists => write!(f, "{key}"),
-            Operator::DoesNotExist => write!(f, "!{key}"),
-            Operator::GreaterThan => write!(f, "{key}>{values}"),
-            Operator::LessThan => write!(f, "{key}<{values}"),
-        }
-    }
-}
-
-pub(super) fn check_key(key: &str, path: Path<'_>) -> Result<(), FieldError> {
-    let messages = names::is_qualified_name(key);
-    if messages.is_empty() {
-        Ok(())
-    } else {
-        Err(FieldError::invalid(path, key, messages.join("; ")))
-    }
-}
-
 /// Validates a `metav1.LabelSelector` object within a spec (`ValidateLabelSelector`).
 pub fn validate_label_selector(selector: &Object, path: Path<'_>) -> Vec<FieldError> {
     let mut out = Vec::new();
@@ -366,7 +256,7 @@ impl Expression<'_> {
         self.0.get(key).and_then(Value::as_str).unwrap_or("")
     }
 
-    fn values(&self) -> Vec<String> {
+    pub(super) fn values(&self) -> Vec<String> {
         let list = self.0.get("values").and_then(Value::as_array).into_iter().flatten();
         list.map(|v| v.as_str().unwrap_or("").to_owned()).collect()
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Error;
-use super::labels::{Operator, Requirement, check_key};
+use super::requirement::{Operator, Requirement, check_key};
 use crate::field::Path;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use base64::Engine;
 use granit_parser::Tag;
 use serde_json::Number;
 
-use super::Error;
+use super::error::Error;
 use crate::{Value, go};
 
 /// The value of a scalar. Only plain ones without a tag are looked into; a tag must fit.

@@ -5,7 +5,7 @@ use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, go};
 
-use super::names::Condition;
+use super::conditions::Condition;
 
 const API_APPROVED: &str = "api-approved.kubernetes.io";
 const SEE: &str = "see https://github.com/kubernetes/enhancements/pull/1111";

@@ -10,7 +10,7 @@ use serde_json::json;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::names::is_true;
+use super::conditions::is_true;
 use crate::resource::Webhook;
 
 /// The versions of ConversionReview that the server speaks.

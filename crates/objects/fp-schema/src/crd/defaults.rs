@@ -7,7 +7,8 @@ use fp_object::field::{self, FieldError, Path};
 use fp_object::{Budget, Object, Value};
 
 use crate::structural::defaults::Inside;
-use crate::structural::{Node, Structural, embedded, prune, value_errors};
+use crate::structural::node::Node;
+use crate::structural::{Structural, embedded, prune, value_errors};
 
 pub fn validate(schema: &Structural, budget: &Budget, path: &Path<'_>) -> Vec<FieldError> {
     let mut errors = Vec::new();

@@ -10,11 +10,9 @@ use fp_object::{Object, Value};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use crate::Convert;
-use crate::openapi::Source;
-use crate::resource::Cell;
+use crate::resource::{Cell, Source};
 use crate::structural::Structural;
-use crate::{Column, Origin, ResourceInfo, Scale, Scope, Segment, VersionInfo};
+use crate::{Column, Convert, Origin, ResourceInfo, Scale, Scope, Segment, VersionInfo};
 
 /// kcp: objects' names need only be path segments.
 pub const VALIDATE_NAME: &str = "internal.kcp.io/validate-name";
@@ -50,7 +48,7 @@ pub fn from_crd(crd: &Object, segment: Segment, origin: Origin) -> Result<Resour
         .iter()
         .position(|(stored, _)| *stored)
         .ok_or(Error::Missing("a storage version"))?;
-    let terminating = crd.is_deleting() || super::names::is_true(crd, "Terminating");
+    let terminating = crd.is_deleting() || super::conditions::is_true(crd, "Terminating");
     let group = spec.get("group").and_then(Value::as_str).unwrap_or("");
     let path_segment_names = crd.annotation(VALIDATE_NAME) == Some("path-segment");
     let hash = content_hash(spec, names, &segment, terminating, path_segment_names);

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, field, go};
-use serde_json::json;
+
+use super::conditions::{Condition, is_true, remove_condition, set_condition};
 
 const NON_STRUCTURAL: &str = "NonStructuralSchema";
 
@@ -68,27 +69,13 @@ pub struct Names {
     pub nonstructural: Option<Condition>,
 }
 
-/// `status`, `reason` and `message` of a condition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Condition {
-    pub status: bool,
-    pub reason: String,
-    pub message: String,
-}
-
-impl Condition {
-    pub(super) fn new(status: bool, reason: &str, message: impl Into<String>) -> Self {
-        Self { status, reason: reason.into(), message: message.into() }
-    }
-}
-
 /// Decides which of the asked names are accepted. A name that conflicts keeps its accepted value.
 /// Names once accepted establish the CRD for good; Kubernetes needs a second step for it so that
 /// its handlers can follow, ours need not.
 pub fn decide(crd: &Object, taken: &Taken) -> Names {
     let none = Taken::default();
     // Bound CRDs of different exports may share names; the workspaces that bind them may not.
-    let bound = crd.annotation(super::BOUND_CRD).is_some();
+    let bound = crd.annotation(super::fields::BOUND_CRD).is_some();
     let taken = if bound { &none } else { taken };
     let empty = Object::new();
     let asked = crd.at(&["spec", "names"]).and_then(Value::as_object).unwrap_or(&empty);
@@ -161,44 +148,6 @@ pub fn apply(crd: &mut Object, names: &Names, now: &str) -> bool {
         None => remove_condition(crd, NON_STRUCTURAL),
     }
     crd.get("status") != before.as_ref()
-}
-
-fn remove_condition(crd: &mut Object, kind: &str) {
-    let status = crd.map_mut(&["status"]);
-    if let Some(Value::Array(list)) = status.get_mut("conditions") {
-        list.retain(|condition| condition["type"] != kind);
-    }
-}
-
-/// Sets a condition; its time changes only with its status.
-pub fn set_condition(crd: &mut Object, kind: &str, condition: &Condition, now: &str) {
-    let status = if condition.status { "True" } else { "False" };
-    let mut new = json!({
-        "type": kind, "status": status, "reason": condition.reason, "message": condition.message,
-        "lastTransitionTime": now,
-    });
-    let list = crd.map_mut(&["status"]).entry("conditions").or_insert_with(|| json!([]));
-    if !list.is_array() {
-        *list = json!([]);
-    }
-    let list = list.as_array_mut().expect("made a list just above");
-    match list.iter_mut().find(|c| c["type"] == kind) {
-        None => list.push(new),
-        Some(old) => {
-            if old["status"] == status && old["lastTransitionTime"].is_string() {
-                new["lastTransitionTime"] = old["lastTransitionTime"].clone();
-            }
-            if let Some(generation) = old.get("observedGeneration") {
-                new["observedGeneration"] = generation.clone();
-            }
-            *old = new;
-        }
-    }
-}
-
-pub fn is_true(crd: &Object, kind: &str) -> bool {
-    let list = crd.at(&["status", "conditions"]).and_then(Value::as_array);
-    list.into_iter().flatten().any(|c| c["type"] == kind && c["status"] == "True")
 }
 
 fn short_names(

@@ -9,8 +9,9 @@ use fp_object::go::regexp::Patterns;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 
-use super::names::Condition;
-use super::{structurality, versions};
+use super::conditions::Condition;
+use super::fields::versions;
+use super::structurality;
 
 /// The condition `NonStructuralSchema`; `None`: all is as it should be.
 pub fn condition(crd: &Object) -> Option<Condition> {

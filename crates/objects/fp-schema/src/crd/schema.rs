@@ -9,7 +9,9 @@ use fp_object::{Object, Value};
 use super::costs::{Cardinality, Total};
 use super::{defaults, structurality};
 use crate::canceled;
-use crate::structural::{self, Node, Structural, Types, UNSUPPORTED, each_child, is_set, size};
+use crate::structural::node::Node;
+use crate::structural::types::Types;
+use crate::structural::{self, Structural, UNSUPPORTED, each_child, is_set, size};
 
 /// Whether the version has a status subresource, which restricts the root of its schema.
 #[derive(Clone, Copy)]
@@ -62,6 +64,7 @@ const NOT_AT_ROOT: [&str; 21] = [
 const AT_ROOT: &str = "[Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum \
                        MaxLength MinLength Pattern MaxItems MinItems UniqueItems MultipleOf Required \
                        Items Properties ExternalDocs Example XPreserveUnknownFields XValidations]";
+
 /// Validates an `openAPIV3Schema`; `path` is its own.
 pub fn validate_schema(schema: &Value, how: Checked<'_>, path: &Path<'_>) -> Vec<FieldError> {
     let mut errors = Vec::new();

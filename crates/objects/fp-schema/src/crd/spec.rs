@@ -103,7 +103,7 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
     let mut errors = Vec::new();
     group_and_scope(spec, &path, &mut errors);
 
-    let list = super::versions(crd);
+    let list = super::fields::versions(crd);
     let mut versions: Vec<Parts<'_>> = list.iter().map(Parts::of).collect();
     let top = hoist(&mut versions);
     let versions_path = path.child("versions");
@@ -157,7 +157,7 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
 
 /// What names the resource and its storage never changes; the rest not once it is served.
 pub fn validate_immutable(crd: &Object, old: &Object, errors: &mut Vec<FieldError>) {
-    let established = super::names::is_true(old, "Established");
+    let established = super::conditions::is_true(old, "Established");
     let always: [&[&str]; 2] = [&["spec", "group"], &["spec", "names", "plural"]];
     let served: [&[&str]; 2] = [&["spec", "scope"], &["spec", "names", "kind"]];
     let fields = served.into_iter().filter(|_| established).chain(always);
@@ -262,7 +262,7 @@ fn required_names(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) 
 /// Whether the version's schema is that of the old CRD's version of the same name.
 fn costs(version: &Value, old: Option<&Object>) -> Costs {
     let same = |other: &&Value| other["name"] == version["name"];
-    let before = old.and_then(|old| super::versions(old).iter().find(same));
+    let before = old.and_then(|old| super::fields::versions(old).iter().find(same));
     match before {
         Some(before) if before.get("schema") == version.get("schema") => Costs::Known,
         _ => Costs::Judged,

@@ -226,3 +226,20 @@ fn atomic_map(schema: &Object) -> Option<bool> {
 fn is_true(schema: &Object, key: &str) -> bool {
     schema.get(key) == Some(&Value::Bool(true))
 }
+
+impl Schema {
+    /// Of a custom resource's version, by its `openAPIV3Schema`.
+    pub fn custom(schema: &Value, component: Component<'_>) -> Self {
+        custom(schema, component)
+    }
+
+    /// Of a built-in component.
+    pub fn builtin(name: &str, component: Component<'_>) -> Self {
+        builtin(name, component)
+    }
+
+    /// Of a kind without a schema.
+    pub fn deduced() -> Self {
+        Self { nodes: common(), root: TypeId::DEDUCED }
+    }
+}

@@ -4,8 +4,9 @@
 use fp_object::{Object, Value};
 use serde_json::json;
 
+use super::add_components;
+use super::names::META_V1;
 use super::paths::{WITH_PROTOBUF, group_words, lower_first, response, unauthorized};
-use super::{META_V1, add_components};
 
 const JSON: [&str; 1] = ["application/json"];
 const VERSION: &str = "io.k8s.apimachinery.pkg.version.Info";

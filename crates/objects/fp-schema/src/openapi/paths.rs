@@ -4,7 +4,8 @@ use fp_base::Gv;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::{META_V1, Source, component_name, path_of, reference};
+use super::names::{META_V1, component_name, path_of, reference};
+use crate::resource::Source;
 use crate::{ResourceInfo, VersionInfo, docs};
 
 const STATUS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.Status";

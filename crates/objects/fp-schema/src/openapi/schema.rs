@@ -3,7 +3,7 @@
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::{component_name, meta_v1, reference};
+use super::names::{component_name, meta_v1, reference};
 use crate::{ResourceInfo, VersionInfo, docs};
 
 const SELECTABLE: &str = "x-kubernetes-selectable-fields";

@@ -15,11 +15,10 @@ use fp_base::Gv;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::{Listing, Source, add_components, paths};
+use super::{Listing, add_components, paths};
+use crate::resource::Source;
 use crate::{ResourceInfo, canceled};
 
-/// How definitions are named in references.
-const DEFINITIONS: &str = "#/definitions/";
 const METHODS: [&str; 4] = ["get", "put", "post", "delete"];
 
 /// The document of a cluster's resources, and of what else is documented. `component` gives the

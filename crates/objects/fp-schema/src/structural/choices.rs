@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock};
 use fp_object::go::quote;
 use fp_object::{Budget, Spent, Value, json};
 
-use super::validate::{ValueRef, same};
+use super::validate::same;
+use super::value::ValueRef;
 
 /// Comparing two numbers, or a byte of two lists or objects.
 const STEPS_OF_COMPARISON: u64 = 2;

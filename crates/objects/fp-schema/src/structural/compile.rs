@@ -6,11 +6,12 @@ use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value};
 
 use super::choices::Choices;
-use super::expressions::{self, Rule, RuleSet};
+use super::expressions;
 use super::format::Format;
-use super::{
-    Additional, Bound, Checks, Error, ListType, MAX_DEPTH, MAX_NODES, Node, Pattern, Types,
+use super::node::{
+    Additional, Bound, Checks, ListType, MAX_DEPTH, MAX_NODES, Node, Pattern, Rule, RuleSet,
 };
+use super::types::Types;
 use crate::canceled;
 
 /// Constructs of JSON schema that have no place in a structural schema
@@ -278,4 +279,19 @@ fn integer(schema: &Object, key: &str) -> Option<i64> {
 fn texts(schema: &Object, key: &str) -> Box<[Box<str>]> {
     let list = schema.get(key).and_then(Value::as_array);
     list.into_iter().flatten().filter_map(Value::as_str).map(Into::into).collect()
+}
+
+/// Why a schema does not compile.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(pub FieldError);
+
+impl Error {
+    /// What is wrong with every object of the schema.
+    pub(super) fn broken(&self) -> FieldError {
+        FieldError::internal(
+            Path::Root,
+            format!("the schema of the resource cannot be used: {self}"),
+        )
+    }
 }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use fp_object::{Object, Value};
 
-use super::{ListType, Node};
+use super::node::{ListType, Node};
 
 /// The value before, and the schema of its place.
 #[derive(Clone, Copy)]

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use fp_cel::Decl;
 use fp_cel::decl::{Field, Kind, ListKind, ObjectDecl, escape};
 
-use super::{Checks, ListType, Node, Types};
+use super::node::{Checks, ListType, Node};
+use super::types::Types;
 
 /// The largest request that Kubernetes' estimates reckon with, in bytes.
 pub const REQUEST_BYTES: u64 = 3 * 1024 * 1024;

@@ -5,7 +5,8 @@
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::{Additional, Node, embedded, prune};
+use super::node::{Additional, Node};
+use super::{embedded, prune};
 
 /// A place within the `metadata`, `apiVersion` or `kind` of an embedded resource: the names that
 /// lead there, `None` for an item of a list.

@@ -6,7 +6,7 @@ use fp_object::meta::Meta;
 use fp_object::time::{self, Layout};
 use fp_object::{Object, Value, go, names, object_meta};
 
-use super::Node;
+use super::node::Node;
 
 /// How a member of `ObjectMeta` is decoded.
 enum Kind {

@@ -9,42 +9,9 @@ use fp_cel::library::Library;
 use fp_cel::program::{Effort, Error};
 use fp_cel::{Decl, Env, Program, Type};
 
-use super::Node;
 use super::declare::{REQUEST_BYTES, declare};
+use super::node::{Node, Rule};
 use crate::canceled;
-
-/// The index of `oldSelf` among the variables of a rule, of which `self` is the first.
-const OLD_SELF: usize = 1;
-
-/// The rules of one schema.
-#[derive(Debug)]
-pub(crate) struct RuleSet {
-    /// What the rules see; `None`: expressions cannot see the value.
-    pub decl: Option<Arc<Decl>>,
-    pub list: Box<[Rule]>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Rule {
-    /// Trimmed, as are the messages.
-    pub text: Box<str>,
-    pub message: Box<str>,
-    pub message_text: Box<str>,
-    pub reason: Option<Box<str>>,
-    /// Relative to the node, without the leading dot.
-    pub field_path: Box<str>,
-    pub optional_old_self: bool,
-    /// `None`: there is no rule, or nothing to see. An error is why it does not compile.
-    pub program: Option<Result<Program, Box<str>>>,
-    /// Of `messageExpression`, if it and the rule are there.
-    pub message_program: Option<Result<Program, Box<str>>>,
-}
-
-impl Rule {
-    pub fn uses_old_self(&self) -> bool {
-        matches!(&self.program, Some(Ok(program)) if program.uses(OLD_SELF))
-    }
-}
 
 /// How often data of a declared type can occur in one request.
 pub fn max_cardinality(decl: &Decl) -> u64 {
@@ -71,7 +38,7 @@ fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, effort: &Effort) {
         };
         compile_node(items, of, effort);
     }
-    if let super::Additional::Schema(values) = &mut node.additional {
+    if let super::node::Additional::Schema(values) = &mut node.additional {
         let of = match kind {
             Some(Kind::Map(values)) => Some(values.clone()),
             _ => None,

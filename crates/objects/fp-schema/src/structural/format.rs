@@ -8,7 +8,7 @@ use fp_object::go::url::parse_request_uri;
 use fp_object::strfmt::{is_base64, is_date, is_date_time, is_uuid};
 use regex::Regex;
 
-use super::Types;
+use super::types::Types;
 
 /// A format that is enforced for its type.
 #[derive(Clone, Debug)]

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value};
 
-use super::{ListType, Node};
+use super::node::{ListType, Node};
 
 pub fn validate_object(
     object: &Object,

@@ -4,7 +4,7 @@
 use fp_object::field::Path;
 use fp_object::{Object, Value};
 
-use super::{Additional, Node};
+use super::node::{Additional, Node};
 
 /// Members that every resource has, whether its schema names them or not.
 const META: [&str; 3] = ["apiVersion", "kind", "metadata"];

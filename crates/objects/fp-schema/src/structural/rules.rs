@@ -5,16 +5,17 @@ mod ratchet;
 
 use std::borrow::Cow;
 
-use fp_cel::program::{COST_BUDGET, Limits};
+use fp_cel::decl::Kind;
+use fp_cel::limits::{COST_BUDGET, Limits};
 use fp_cel::value::{Map, read};
-use fp_cel::{Decl, EvalError, Program, Val, decl::Kind};
+use fp_cel::{Decl, EvalError, Program, Val};
 use fp_object::field::{Bad, ErrorType, FieldError, Path};
 use fp_object::go::regexp::Patterns;
 use fp_object::{Budget, Object, Value};
 
-use super::expressions::{Rule, RuleSet};
-use super::{ListType, Node, Types, lists};
-use ratchet::{Old, Same};
+use self::ratchet::{Old, Same};
+use super::node::{Node, Rule, RuleSet};
+use super::types::Types;
 
 /// The longest text that `messageExpression` may give, in bytes.
 const MESSAGE_BYTES_MAX: usize = 5 * 1024;
@@ -344,10 +345,4 @@ fn broken(rule: &Rule, field: String, detail: String, subject: &Subject<'_>) -> 
         }
         _ => FieldError { kind: ErrorType::Invalid, field, bad, detail },
     }
-}
-
-/// The keys of an item in a list of type map.
-fn key(item: &Value, list: &ListType) -> Option<String> {
-    let ListType::Map(keys) = list else { return None };
-    item.is_object().then(|| fp_object::json::to_string(&lists::key_of(item, keys)))
 }

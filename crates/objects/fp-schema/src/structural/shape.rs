@@ -2,7 +2,7 @@
 
 use fp_object::patch::Shape;
 
-use super::{ListType, Node};
+use super::node::{ListType, Node};
 
 /// Lists of type `map` merge by their first key, sets by value; atomic lists are replaced. Parts
 /// without such lists are left out.

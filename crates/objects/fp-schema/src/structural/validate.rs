@@ -17,13 +17,12 @@ use fp_object::field::{Bad, ErrorType, FieldError, Path};
 use fp_object::go::quote;
 use fp_object::{Budget, Object, Value};
 
-use number::{Number, is_json_integer};
-
-pub use number::same;
-
 use super::choices::Choices;
 use super::correlate::{Before, Items};
-use super::{Additional, Checks, Node, Types};
+use super::node::{Additional, Checks, Node};
+use super::types::Types;
+pub use super::value::same;
+use super::value::{Number, ValueRef, is_json_integer};
 
 pub fn validate(
     object: &Object,
@@ -99,29 +98,6 @@ struct Found<'b> {
     budget: &'b Budget,
 }
 
-/// A JSON value that may be a bare object.
-#[derive(Clone, Copy)]
-pub enum ValueRef<'a> {
-    Value(&'a Value),
-    Object(&'a Object),
-}
-
-impl<'a> ValueRef<'a> {
-    fn object(self) -> Option<&'a Object> {
-        match self {
-            Self::Value(value) => value.as_object(),
-            Self::Object(object) => Some(object),
-        }
-    }
-
-    fn to_value(self) -> Value {
-        match self {
-            Self::Value(value) => value.clone(),
-            Self::Object(object) => Value::Object(object.clone()),
-        }
-    }
-}
-
 impl<'b> Found<'b> {
     fn new(budget: &'b Budget) -> Self {
         Self { errors: Vec::new(), n_bytes: 0, matches: 0, errors_max: ERRORS_MAX, budget }
@@ -190,7 +166,13 @@ impl<'b> Found<'b> {
         self.merge(found);
     }
 
-    fn value(&mut self, value: &Value, node: &Node, path: &Path<'_>, before: Option<Before<'_>>) {
+    pub(super) fn value(
+        &mut self,
+        value: &Value,
+        node: &Node,
+        path: &Path<'_>,
+        before: Option<Before<'_>>,
+    ) {
         if value.is_null() {
             if !node.types.is_empty() && !node.nullable {
                 self.type_error(path, &node.types.names(), "null");
@@ -435,7 +417,7 @@ impl<'b> Found<'b> {
         self.add(Raw { kind, name: Some(name), bad, detail, message });
     }
 
-    fn object(
+    pub(super) fn object(
         &mut self,
         object: &Object,
         node: &Node,

@@ -2,14 +2,14 @@
 
 use bytes::BytesMut;
 use fp_etcd::take_message;
+use fp_store::{Store, Watcher};
 use http::Response;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use prost::Message;
 
-use crate::client::unspoken;
-use crate::fault::{Fault, code};
+use crate::fault::{Fault, chain, code};
 
 /// The largest answer: a page of a list, all of whose values are the largest.
 const ANSWER_BYTES_MAX: usize = 1 << 31;
@@ -98,6 +98,10 @@ fn percent_decoded(text: &[u8]) -> String {
         }
     }
     String::from_utf8_lossy(&out).into_owned()
+}
+
+pub(super) fn unspoken(e: &hyper::Error) -> String {
+    format!("connection lost: {}", chain(e))
 }
 
 #[cfg(test)]

@@ -16,7 +16,8 @@ use fp_store::{Compare, Error, Key, Lease, LeaseId, LeaseIs, Op, Outcome, Txn};
 
 use super::{GRANT, already_exists, is_of_ttl};
 use crate::fault::Fault;
-use crate::{Shared, rows};
+use crate::rows;
+use crate::shared::Shared;
 
 const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";

@@ -9,17 +9,16 @@
 
 mod pair;
 mod steady;
+mod store;
 
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{Compare, Key, Life, Op, Outcome, Store, Txn};
-use fp_store_sql::{SqliteStore, Tuning};
+use fp_store::{Compare, Key, Store};
 
-const VALUE_BYTES: usize = 1_000;
+use crate::store::{open, put};
+
 const CALLERS: [usize; 3] = [1, 8, 16];
 
 type Written = Vec<(Key, Revision)>;
@@ -42,25 +41,6 @@ async fn main() {
         let folder = tempfile::tempdir_in(&folder).expect("a folder");
         run(folder.path(), n_callers, Duration::from_secs_f64(seconds / 2.0)).await;
     }
-}
-
-fn open(folder: &Path) -> Arc<SqliteStore> {
-    open_with(folder, None, Duration::from_secs(600))
-}
-
-fn open_with(
-    folder: &Path,
-    compact_interval: Option<Duration>,
-    keep: Duration,
-) -> Arc<SqliteStore> {
-    let tuning = Tuning {
-        n_readers: 2,
-        ring_bytes_max: 32 << 20,
-        compact_interval,
-        compact_keep: keep,
-        compact_keep_revisions: 1000,
-    };
-    SqliteStore::open(&folder.join("state.db"), tuning).expect("open")
 }
 
 async fn run(folder: &Path, n_callers: usize, time: Duration) {
@@ -105,15 +85,6 @@ async fn update(store: &dyn Store, mut written: Written, time: Duration) -> (usi
         n += 1;
     }
     (n, written)
-}
-
-async fn put(store: &dyn Store, key: &Key, compare: Compare) -> Revision {
-    let value = Bytes::from_static(&[b'v'; VALUE_BYTES]);
-    let ops = vec![Op::Put { key: key.clone(), value, life: Life::Forever }];
-    match store.commit(Txn { compares: vec![compare], ops }).await {
-        Ok(Outcome::Committed(revisions)) => revisions[0],
-        other => panic!("{other:?}"),
-    }
 }
 
 /// Runs the callers; the rate and the CPU time of each write, as text, and what they wrote.

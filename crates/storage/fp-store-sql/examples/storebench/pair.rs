@@ -11,7 +11,7 @@ use fp_base::Revision;
 use fp_store::{Compare, Key, Store};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::{open, put};
+use crate::store::{open, put};
 
 /// Between two writes of the one that is watched.
 const PAUSE: Duration = Duration::from_millis(2);

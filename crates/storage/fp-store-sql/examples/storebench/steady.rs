@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use fp_base::Revision;
 use fp_store::{Compare, Key, Store};
 
-use crate::{VALUE_BYTES, open_with, put};
+use crate::store::{VALUE_BYTES, open_with, put};
 
 const WRITES_PER_SEC: u32 = 1_000;
 const KEYS: usize = 10_000;

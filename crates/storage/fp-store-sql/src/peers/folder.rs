@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 
-use crate::lock;
+use crate::place;
 
 const SUFFIX: &str = ".sock";
 /// The longest name of a socket, in bytes.
@@ -81,7 +81,7 @@ impl Folder {
 }
 
 fn path(database: &Path) -> io::Result<PathBuf> {
-    lock::beside(database, ".peers")
+    place::beside(database, ".peers")
 }
 
 /// A name for a socket of this process.

@@ -2,23 +2,18 @@
 //!
 //! Invariant: an answer comes from a query that began after the question.
 
-use std::sync::Arc;
-
 use fp_base::Revision;
 use fp_store::Error;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
-
-use crate::postgres::Shared;
-use crate::postgres::sql::Sql;
 
 /// How many ask at the same time at most.
 const ASKERS_MAX: usize = 16 << 10;
 
 pub(crate) struct Heads {
     /// `None` once closed.
-    askers: Mutex<Option<Vec<Asker>>>,
-    asked: Notify,
+    pub(super) askers: Mutex<Option<Vec<Asker>>>,
+    pub(super) asked: Notify,
 }
 
 type Asker = oneshot::Sender<Result<Revision, String>>;
@@ -54,31 +49,4 @@ fn unknown(why: String) -> Error {
         what: format!("the newest revision cannot be learnt: {why}"),
         source: None,
     }
-}
-
-/// Answers for as long as the store is open.
-pub(crate) async fn answer(shared: Arc<Shared>) {
-    loop {
-        shared.heads.asked.notified().await;
-        let askers = shared.heads.askers.lock().as_mut().map(std::mem::take);
-        let Some(askers) = askers.filter(|askers| !askers.is_empty()) else { continue };
-        let newest = newest(&shared).await;
-        if let Ok(newest) = newest
-            && shared.hub.head().is_ok_and(|settled| settled < newest)
-        {
-            shared.queue.poke();
-        }
-        for asker in askers {
-            // Who no longer waits has dropped the receiver.
-            drop(asker.send(newest.clone()));
-        }
-    }
-}
-
-async fn newest(shared: &Shared) -> Result<Revision, String> {
-    let session = shared.reader().map_err(|e| e.to_string())?;
-    let row = session.client.query_one(session.sql(Sql::Head), &[]).await;
-    let newest = Revision(row.map_err(|e| crate::postgres::dsn::chain(&e))?.get(0));
-    // Own commits may be shown already when a compaction has taken the row away.
-    Ok(shared.hub.head().map_or(newest, |settled| settled.max(newest)))
 }

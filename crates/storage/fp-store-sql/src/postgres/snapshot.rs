@@ -5,11 +5,11 @@ use fp_store::{Key, Row};
 use futures_util::TryStreamExt;
 use tokio_postgres::{Client, Row as Record};
 
-use crate::postgres::dsn::{Dsn, chain};
-use crate::postgres::open::{PostgresError, settled_head};
-use crate::postgres::session::{Owned, connect};
-use crate::postgres::sql::{Sql, text};
-use crate::postgres::{newest, range_end};
+use super::dsn::{Dsn, chain};
+use super::open::{PostgresError, settled_head};
+use super::session::{Owned, connect};
+use super::shared::{newest, range_end};
+use super::sql::{Sql, text};
 use crate::record::is_key;
 use crate::tools::{Checker, Fault, LogLine, PAGE_BYTES, PAGE_ROWS, Tally, ToolError, Usage};
 

@@ -4,6 +4,7 @@
 //! server, means surely not written; anything else after it means unknown. What is shown to
 //! watchers is settled.
 
+mod error;
 mod finish;
 
 use std::sync::Arc;
@@ -17,15 +18,16 @@ use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
+use self::error::Fault;
+use self::finish::{Granted, after_commit, finish};
+use super::dsn::chain;
+use super::plan::{self, Found, Plan, Resolved};
+use super::session::{Session, away};
+use super::settle::{self, Suspects, n_without_gap};
+use super::shared::{Shared, bound, log_row, newest, range_end};
+use super::sql::Sql;
 use crate::compact::{self, Compactor, STEP_ROWS, Window};
 use crate::expiry::Expiry;
-use crate::postgres::dsn::chain;
-use crate::postgres::plan::{self, Found, Plan, Resolved};
-use crate::postgres::session::{Session, away};
-use crate::postgres::settle::{self, Suspects, n_without_gap};
-use crate::postgres::sql::Sql;
-use crate::postgres::writer::finish::{Granted, after_commit, finish};
-use crate::postgres::{Shared, bound, log_row, newest, range_end};
 use crate::queue::{Gather, Write};
 use crate::record::{self, Job, LeaseRow, end_of_lease};
 
@@ -60,21 +62,6 @@ pub(crate) struct Seed {
     pub(crate) window: Window,
     /// Told after each commit.
     pub(crate) committed: Arc<Notify>,
-}
-
-/// Why a transaction did not end well.
-enum Fault {
-    /// Rolled back: nothing is written. With what the server said, if it did.
-    Unwritten(String, Option<SqlState>),
-    /// It may be written or not.
-    Unknown(String),
-}
-
-impl From<tokio_postgres::Error> for Fault {
-    /// For what comes before COMMIT.
-    fn from(e: tokio_postgres::Error) -> Self {
-        Self::Unwritten(chain(&e), e.code().cloned())
-    }
 }
 
 /// Rows of the log after what is settled.

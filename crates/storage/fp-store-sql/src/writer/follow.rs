@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use rusqlite::Transaction;
 use rusqlite::TransactionBehavior::Deferred;
 
+use super::Writer;
+use super::error::{Fatal, Fault};
+use super::statements::Effects;
 use crate::rows;
-use crate::writer::{Effects, Fatal, Fault, Writer};
 
 /// With peers it looks so often even if nobody says a word: one may have been killed between its
 /// commit and its word, and a kine beside us says none. A store without peers does not look, and

@@ -8,9 +8,10 @@ use std::time::Instant;
 
 use fp_store::{Error, Op, Txn};
 
+use super::Writer;
+use super::error::{Fault, is_full};
 use crate::queue::Write;
 use crate::reserve::RESERVE_BYTES;
-use crate::writer::{Fault, Writer, is_full};
 
 /// What the log may need while pages of the file are free.
 const LOG_BYTES: u64 = 4 << 20;

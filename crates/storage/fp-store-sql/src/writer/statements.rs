@@ -3,7 +3,7 @@
 //! Invariant: everything happens in the caller's open transaction; what is to be done after its
 //! commit is in [`Effects`].
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fp_base::Revision;
@@ -11,8 +11,7 @@ use fp_store::{Compare, Event, EventKind, Key, LeaseId, LeaseIs, Life, Op, Outco
 use rusqlite::{Connection, OptionalExtension, Statement, params};
 
 use crate::record::{COMPACT_KEY, Job, LeaseRow, Newest, is_key};
-use crate::rows;
-use crate::writer::Effects;
+use crate::{expiry, rows};
 
 /// The statements of a write, prepared once.
 pub(super) struct Statements<'c> {
@@ -248,5 +247,29 @@ impl<'c> Statements<'c> {
             let compares = vec![Compare::At(key.clone(), Revision(id))];
             Txn { compares, ops: vec![Op::Delete { key }] }
         }))
+    }
+}
+
+/// What a group of transactions does beside its rows, done after the commit.
+pub(super) struct Effects {
+    pub(super) now: Instant,
+    now_ms: i64,
+    /// The newest revision so far.
+    pub(super) head: Revision,
+    pub(super) events: Vec<Event>,
+    /// Rows that expire.
+    pub(super) expiries: Vec<(i64, Instant)>,
+    /// Leases that were granted, their ends in milliseconds since 1970, and when that is.
+    pub(super) leases: Vec<(LeaseId, i64, Instant)>,
+    /// Others have committed more than `events` holds: watchers read it from the table.
+    pub(super) skips: bool,
+}
+
+impl Effects {
+    /// Of a group that begins now, at `head`.
+    pub(super) fn new(head: Revision) -> Self {
+        let (now, now_ms) = (Instant::now(), expiry::wall_ms());
+        let (events, expiries, leases) = (Vec::new(), Vec::new(), Vec::new());
+        Self { now, now_ms, head, events, skips: false, expiries, leases }
     }
 }

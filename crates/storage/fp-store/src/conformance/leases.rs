@@ -1,9 +1,17 @@
 //! Keys that do not live for ever.
 
 use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::*;
-use crate::{Lease, LeaseId, LeaseIs};
+use bytes::Bytes;
+
+use super::calls::{delete, get, head, list, next, put, set, watch};
+use crate::store::Store;
+use crate::{
+    Compare, Event, EventKind, Key, Lease, LeaseId, LeaseIs, Life, ListQuery, Op, Outcome, Txn,
+    Watcher,
+};
 
 /// A key is deleted when its time is over, and only if it was not written since.
 pub async fn keys_with_a_ttl(store: Arc<dyn Store>) {

@@ -1,10 +1,9 @@
 //! `charAt`, `indexOf`, `lastIndexOf`, `substring`: positions and offsets.
 
-use super::super::arguments::{int, text};
-use super::super::charge::{scan, walk_same_size};
-use super::super::{Function, Overload};
-use super::TEXT;
 use crate::error::EvalError;
+use crate::function::{Function, Overload};
+use crate::library::arguments::{TEXT, int, text};
+use crate::library::charge::{scan, walk_same_size};
 use crate::types::Type;
 use crate::value::Val;
 

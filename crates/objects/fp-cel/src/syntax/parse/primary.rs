@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{Parsed, Parser, RESERVED, STARTS, starts};
+use super::{RESERVED, STARTS, starts};
 use crate::syntax::ast::{Entry, Item, Kind, Literal};
-use crate::syntax::lex;
 use crate::syntax::literal::unquote;
-use crate::syntax::macros;
+use crate::syntax::parser::{Parsed, Parser};
+use crate::syntax::{lex, macros};
 
 impl Parser<'_> {
     pub(super) fn primary(&mut self, negative: bool) -> Parsed {

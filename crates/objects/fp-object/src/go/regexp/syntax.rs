@@ -4,8 +4,11 @@
 //! class, `{` is plain when it opens no repetition, `\Q..\E` quotes. Go knows neither look-around
 //! nor back-references, nor a repetition beyond [`MAX_REPEAT`], nested ones multiplied.
 
-use super::TOO_LARGE;
 use crate::Budget;
+
+/// Why a pattern is refused whose budget is spent.
+pub const TOO_LARGE: &str = "expression too large, or the patterns of this definition are too large \
+                             together: use smaller repetitions and fewer Unicode classes";
 
 /// Go's limit of a repetition, and of the product of nested ones.
 const MAX_REPEAT: u32 = 1000;

@@ -7,7 +7,8 @@ use fp_object::{Object, Value};
 use super::{Context, Costs, Walk};
 use crate::crd::costs;
 use crate::crd::field_path::{Arrays, valid_field_path};
-use crate::structural::expressions::{Rule, max_cardinality};
+use crate::structural::expressions::max_cardinality;
+use crate::structural::node::Rule;
 
 const REASONS: [&str; 4] =
     ["FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired"];

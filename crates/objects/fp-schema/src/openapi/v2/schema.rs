@@ -3,9 +3,12 @@
 
 use fp_object::{Object, Value};
 
-use super::super::{PREFIX, schema as v3};
-use super::DEFINITIONS;
+use crate::openapi::names::PREFIX;
+use crate::openapi::schema as v3;
 use crate::{ResourceInfo, VersionInfo};
+
+/// How definitions are named in references.
+const DEFINITIONS: &str = "#/definitions/";
 
 const INT_OR_STRING: &str = "x-kubernetes-int-or-string";
 const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";

@@ -2,7 +2,7 @@
 //! line of the recorded file is schema, value and old value, the others are a rule and its answer
 //! each.
 
-use fp_cel::program::Limits;
+use fp_cel::limits::Limits;
 use fp_cel::value::read;
 use fp_object::go::regexp::Patterns;
 use serde_json::{Value, json};

@@ -6,8 +6,8 @@ use std::collections::HashMap;
 
 use fp_object::{Object, Value};
 
-use super::key;
-use crate::structural::{ListType, Node};
+use crate::structural::lists;
+use crate::structural::node::{ListType, Node};
 
 /// The items of an old list, by their keys if it has any.
 pub struct Old<'v> {
@@ -102,4 +102,10 @@ fn are_same_objects(new: &Object, old: &Object, node: &Node) -> bool {
             let counterpart = node.member(name).zip(old.get(name));
             counterpart.is_some_and(|(node, old)| are_same(value, old, node))
         })
+}
+
+/// The keys of an item in a list of type map.
+pub(super) fn key(item: &Value, list: &ListType) -> Option<String> {
+    let ListType::Map(keys) = list else { return None };
+    item.is_object().then(|| fp_object::json::to_string(&lists::key_of(item, keys)))
 }

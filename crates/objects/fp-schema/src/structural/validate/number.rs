@@ -5,30 +5,9 @@ use fp_object::field::{Bad, ErrorType, Path};
 use fp_object::go::display_float;
 
 use super::{Found, Raw, shown};
-use crate::structural::{Bound, Node, Types};
-
-/// A number as Kubernetes' decoder makes it: an int64, or else a float.
-#[derive(Clone, Copy)]
-pub enum Number {
-    Int(i64),
-    Float(f64),
-}
-
-impl Number {
-    pub fn of(value: &Value) -> Option<Self> {
-        match value.as_i64() {
-            Some(n) => Some(Self::Int(n)),
-            None => value.as_f64().map(Self::Float),
-        }
-    }
-
-    fn as_f64(self) -> f64 {
-        match self {
-            Self::Int(n) => n as f64,
-            Self::Float(f) => f,
-        }
-    }
-}
+use crate::structural::node::{Bound, Node};
+use crate::structural::types::Types;
+use crate::structural::value::{Number, is_json_integer};
 
 impl Found<'_> {
     pub fn number(&mut self, number: Number, node: &Node, path: &Path<'_>) {
@@ -132,7 +111,7 @@ struct Range {
 }
 
 impl Range {
-    fn of(node: &Node) -> Self {
+    pub(crate) fn of(node: &Node) -> Self {
         let format = node.format.as_ref().map_or("", |f| &*f.name);
         let known =
             |names: [&'static str; 2]| names.into_iter().find(|n| *n == format).unwrap_or("");
@@ -166,24 +145,4 @@ fn number_value(number: Number) -> Value {
         Number::Int(n) => n.into(),
         Number::Float(f) => f.into(),
     }
-}
-
-/// Equal, numbers by value.
-pub fn same(a: &Value, b: &Value) -> bool {
-    match (Number::of(a), Number::of(b)) {
-        (Some(Number::Int(a)), Some(Number::Int(b))) => a == b,
-        (Some(a), Some(b)) => a.as_f64() == b.as_f64(),
-        _ => a == b,
-    }
-}
-
-/// go-openapi's `IsFloat64AJSONInteger`: whole within JavaScript's safe range.
-pub fn is_json_integer(f: f64) -> bool {
-    const MAX: f64 = ((1_i64 << 53) - 1) as f64;
-    const EPSILON: f64 = 1e-9;
-    if !f.is_finite() || f.abs() > MAX {
-        return false;
-    }
-    let rounded = f.round();
-    f == rounded || (rounded != 0.0 && (f - rounded).abs() < EPSILON * rounded.abs())
 }

@@ -6,11 +6,11 @@ use fp_store::{Event, EventKind, LeaseId, Life};
 use futures_util::future::{OptionFuture, join, join_all};
 use tokio_postgres::Row;
 
+use super::error::Fault;
 use crate::postgres::dsn::chain;
 use crate::postgres::plan::Resolved;
 use crate::postgres::session::{Session, is_refusal};
 use crate::postgres::sql::Sql;
-use crate::postgres::writer::Fault;
 
 /// A lease that was granted.
 pub(super) struct Granted {

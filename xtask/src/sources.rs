@@ -11,8 +11,8 @@ const FILE_LINES: usize = 600;
 const FUNCTION_LINES: usize = 70;
 
 pub struct Source {
-    path: PathBuf,
-    text: String,
+    pub path: PathBuf,
+    pub text: String,
 }
 
 /// Every Rust source of the workspace.

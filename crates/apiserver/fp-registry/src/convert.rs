@@ -1,0 +1,41 @@
+//! Converts stored values to informer entries, and storage errors to registry errors.
+
+use std::sync::Arc;
+
+use fp_base::Revision;
+use fp_informer::{Entry, ObjectKey};
+use fp_keyspace::Served;
+
+use crate::Error;
+
+/// An entry of a body at a revision.
+pub(crate) fn entry(key: ObjectKey, served: Served, revision: Revision) -> Arc<Entry> {
+    Arc::new(Entry::new(key, revision, served.json.into(), served.labels, served.deleting))
+}
+
+/// The last state of an object that was deleted at `revision`.
+pub(crate) fn tombstone(last: &Entry, revision: Revision) -> Result<Arc<Entry>, Error> {
+    let json = fp_keyspace::respin(&last.json, &last.key.cluster, revision).map_err(codec_error)?;
+    let (key, labels) = (last.key.clone(), last.labels.clone());
+    Ok(Arc::new(Entry::new(key, revision, json.into(), labels, last.deleting)))
+}
+
+pub(crate) fn codec_error(error: fp_keyspace::Error) -> Error {
+    let mut text = error.to_string();
+    let mut source = std::error::Error::source(&error);
+    while let Some(cause) = source {
+        text = format!("{text}: {cause}");
+        source = cause.source();
+    }
+    Error::Codec(text)
+}
+
+pub(crate) fn store_error(error: fp_store::Error) -> Error {
+    match error {
+        fp_store::Error::Compacted { asked, oldest } => Error::Compacted { asked, oldest },
+        fp_store::Error::Future { asked, newest } => Error::TooNew { asked, newest },
+        fp_store::Error::TooLarge { bytes, .. } => Error::TooLarge { bytes },
+        fp_store::Error::Unknown(_) => Error::Unknown(error),
+        _ => Error::Store(error),
+    }
+}

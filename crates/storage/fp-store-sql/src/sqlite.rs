@@ -1,0 +1,305 @@
+//! Implements [`Store`] on a SQLite file, with one writer thread and a pool of readers.
+
+pub(crate) mod shared;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+
+use async_trait::async_trait;
+use fp_base::Revision;
+use fp_store::{
+    Error, Key, Lease, LeaseId, ListQuery, Outcome, Page, Placed, Row, Store, Txn, Watcher,
+    check_key, check_prefix,
+};
+use parking_lot::Mutex;
+use rusqlite::Connection;
+use tokio::sync::mpsc::Sender;
+
+use self::shared::Shared;
+use crate::hub::Hub;
+use crate::open::{self, OpenError, Opened};
+use crate::peers::Listener;
+use crate::queue::Queue;
+use crate::readers::Readers;
+use crate::rows::{self, At};
+use crate::watcher::{Log, SqlWatcher};
+use crate::writer::room::NO_ROOM;
+use crate::{Tuning, writer};
+
+/// kine's table in one SQLite file, shared with other processes of ours on this host.
+pub struct SqliteStore {
+    shared: Arc<Shared>,
+    /// Joined on close or drop, whichever is first; the file lock is free after it.
+    threads: Mutex<Option<Threads>>,
+}
+
+struct Threads {
+    writer: JoinHandle<()>,
+    hearing: Option<(Arc<Listener>, JoinHandle<()>)>,
+}
+
+impl SqliteStore {
+    /// Opens the file, which is created if absent; its folder is not. Blocks for as long as SQLite
+    /// takes to recover and look at it.
+    pub fn open(path: &Path, tuning: Tuning) -> Result<Arc<Self>, OpenError> {
+        Self::start(open::open(path, tuning.n_readers)?, path, tuning)
+    }
+
+    fn start(opened: Opened, path: &Path, tuning: Tuning) -> Result<Arc<Self>, OpenError> {
+        let shared = Arc::new(Shared {
+            hub: Hub::new(opened.head, tuning.ring_bytes_max),
+            queue: Queue::new(),
+            readers: Readers::new(opened.readers),
+            told: opened.told,
+            place: opened.place,
+            is_short: AtomicBool::new(false),
+        });
+        let failed = |source| OpenError::Io { path: path.to_owned(), source };
+        let window = tuning.window();
+        let writer = writer::spawn(shared.clone(), opened.writing, window).map_err(failed)?;
+        // From here on dropping the store joins what runs.
+        let threads = Mutex::new(Some(Threads { writer, hearing: None }));
+        let store = Arc::new(Self { shared, threads });
+        if let Some(listener) = opened.listener.map(Arc::new) {
+            let hearing = hear(listener.clone(), store.shared.clone()).map_err(failed)?;
+            if let Some(threads) = &mut *store.threads.lock() {
+                threads.hearing = Some((listener, hearing));
+            }
+        }
+        Ok(store)
+    }
+
+    /// What `f` reads at a revision; zero is the newest.
+    async fn read_at<T: Send + 'static>(
+        &self,
+        at: Revision,
+        f: impl FnOnce(&Connection, At) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        if at != Revision::ZERO {
+            return self.shared.readers.read(move |conn| f(conn, At::Revision(at))).await;
+        }
+        let (shared, told) = (self.shared.clone(), self.shared.newest()?);
+        let read = move |conn: &Connection| {
+            let found = f(conn, At::Newest { told })?;
+            // Another program has written, or one of ours has died before it said so.
+            if rows::newest(conn)? > told {
+                shared.queue.poke();
+            }
+            Ok(found)
+        };
+        self.shared.readers.read(read).await
+    }
+
+    fn stop(shared: &Shared, threads: Option<Threads>) {
+        shared.queue.close("it is closed");
+        shared.readers.close();
+        let Some(Threads { writer, hearing }) = threads else { return };
+        if let Some((listener, hearing)) = hearing {
+            listener.stop();
+            if hearing.join().is_err() {
+                tracing::error!("the store's listener panicked");
+            }
+        }
+        if writer.join().is_err() {
+            tracing::error!("the store's writer panicked");
+        }
+    }
+}
+
+/// Asks the writer to look whenever another process says that it has committed.
+fn hear(listener: Arc<Listener>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
+    let thread = std::thread::Builder::new().name("fp-store-sql-hear".into());
+    thread.spawn(move || {
+        while listener.hear() {
+            shared.queue.poke();
+        }
+    })
+}
+
+impl Drop for SqliteStore {
+    fn drop(&mut self) {
+        Self::stop(&self.shared, self.threads.get_mut().take());
+    }
+}
+
+#[async_trait]
+impl Store for SqliteStore {
+    async fn head(&self) -> Result<Revision, Error> {
+        self.shared.newest()
+    }
+
+    async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error> {
+        check_key(key)?;
+        let key = key.to_owned();
+        self.read_at(at, move |conn, at| rows::get(conn, &key, at)).await
+    }
+
+    async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error> {
+        check_prefix(query.prefix)?;
+        let range = rows::Range::new(query.prefix, query.start_after);
+        let limit = query.limit;
+        self.read_at(query.at, move |conn, at| rows::list(conn, &range, limit, at)).await
+    }
+
+    async fn read_all(&self, prefix: &str, to: Sender<Vec<Placed>>) -> Result<Revision, Error> {
+        check_prefix(prefix)?;
+        let range = rows::Range::new(prefix, None);
+        let (revision, ids) =
+            self.read_at(Revision::ZERO, move |conn, at| rows::ids(conn, &range, at)).await?;
+        let (ids, mut n) = (Arc::new(ids), 0);
+        while n < ids.len() {
+            let (ids, at) = (ids.clone(), At::Revision(revision));
+            let read = move |conn: &Connection| rows::by_ids(conn, &ids[n..], at);
+            let (rows, n_read) = self.shared.readers.read(read).await?;
+            n += n_read;
+            if to.send(rows).await.is_err() {
+                break;
+            }
+        }
+        Ok(revision)
+    }
+
+    async fn count(&self, prefix: &str, at: Revision) -> Result<u64, Error> {
+        check_prefix(prefix)?;
+        let range = rows::Range::new(prefix, None);
+        self.read_at(at, move |conn, at| rows::count(conn, &range, at)).await
+    }
+
+    async fn count_range(&self, from: &str, end: Option<&str>, at: Revision) -> Result<u64, Error> {
+        let range = rows::Range::between(from, end);
+        self.read_at(at, move |conn, at| rows::count(conn, &range, at)).await
+    }
+
+    async fn size_bytes(&self) -> Result<Option<u64>, Error> {
+        self.shared.readers.read(rows::size_bytes).await.map(Some)
+    }
+
+    async fn commit(&self, txn: Txn) -> Result<Outcome, Error> {
+        self.shared.queue.commit(txn).await
+    }
+
+    async fn check_writable(&self) -> Result<(), Error> {
+        let refused = |what| Error::Unavailable { what, source: None };
+        self.shared.place.check_writable().map_err(refused)?;
+        if self.shared.is_short.load(Ordering::Relaxed) {
+            // Somebody may have freed some, and the writer looks only when it has something to do.
+            self.shared.queue.poke();
+            return Err(refused(NO_ROOM.into()));
+        }
+        Ok(())
+    }
+
+    async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
+        self.shared.readers.read(move |conn| rows::lease(conn, id)).await
+    }
+
+    async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error> {
+        self.shared.readers.read(move |conn| rows::lease_keys(conn, id)).await
+    }
+
+    async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
+        self.shared.readers.read(rows::leases).await
+    }
+
+    async fn watch(&self, prefix: &str, from: Revision) -> Result<Box<dyn Watcher>, Error> {
+        check_prefix(prefix)?;
+        let log = Log::Sqlite(self.shared.clone());
+        SqlWatcher::start(log, prefix, from, self.compacted().await?)
+    }
+
+    async fn compact(&self, at: Revision) -> Result<Revision, Error> {
+        self.shared.queue.compact(at).await
+    }
+
+    async fn compacted(&self) -> Result<Revision, Error> {
+        self.shared.readers.read(rows::compacted).await
+    }
+
+    async fn ended(&self) -> String {
+        self.shared.hub.closed().await;
+        self.shared.queue.refusal()
+    }
+
+    async fn close(&self) {
+        let (shared, threads) = (self.shared.clone(), self.threads.lock().take());
+        // Joining waits for an fsync; a join error would be a panic of `stop`, which has none.
+        let _ = tokio::task::spawn_blocking(move || Self::stop(&shared, threads)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    //! What a full or failing disk does, with SQLite's own means of failing.
+
+    use bytes::Bytes;
+    use fp_store::{Life, Op};
+
+    use super::*;
+    use std::time::Duration;
+
+    const TUNING: Tuning = Tuning {
+        n_readers: 1,
+        ring_bytes_max: 1 << 20,
+        compact_interval: None,
+        compact_keep: Duration::from_secs(600),
+        compact_keep_revisions: 1000,
+    };
+
+    async fn put(store: &SqliteStore, key: &str, n_bytes: usize) -> Result<Outcome, Error> {
+        let value = Bytes::from(vec![b'v'; n_bytes]);
+        let ops = vec![Op::Put { key: key.into(), value, life: Life::Forever }];
+        store.commit(Txn { compares: Vec::new(), ops }).await
+    }
+
+    fn committed(outcome: Result<Outcome, Error>) -> Revision {
+        match outcome {
+            Ok(Outcome::Committed(revisions)) => revisions[0],
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_full_disk_refuses_and_heals() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("state.db");
+        let opened = open::open(&path, 1).expect("open");
+        let limit = |row: &rusqlite::Row<'_>| row.get::<_, i64>(0);
+        let set = "PRAGMA max_page_count = 64";
+        opened.writing.conn.query_row(set, [], limit).expect("limit the pages");
+        let store = SqliteStore::start(opened, &path, TUNING).expect("start");
+        let before = committed(put(&store, "/a", 1).await);
+        let large = put(&store, "/large", 1 << 20);
+        let (large, small) = tokio::join!(large, put(&store, "/small", 1));
+        assert!(matches!(large, Err(Error::Unavailable { .. })), "{large:?}");
+        // The small one may have shared the commit, and then its fate.
+        let n_small = i64::from(small.is_ok());
+        assert_eq!(store.get("/large", Revision::ZERO).await.expect("get"), None);
+        let next = committed(put(&store, "/a", 1).await);
+        assert_eq!(next, Revision(before.0 + n_small + 1), "what is rolled back takes no revision");
+    }
+
+    #[tokio::test]
+    async fn a_failed_commit_is_unknown_and_the_last() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("state.db");
+        let mut opened = open::open(&path, 1).expect("open");
+        let failing = Arc::new(AtomicBool::new(false));
+        let fails = failing.clone();
+        let hook = move || fails.load(Ordering::Relaxed);
+        opened.writing.conn.commit_hook(Some(hook)).expect("set the hook");
+        let store = SqliteStore::start(opened, &path, TUNING).expect("start");
+        let written = committed(put(&store, "/a", 1).await);
+        failing.store(true, Ordering::Relaxed);
+        let unknown = put(&store, "/a", 2).await;
+        assert!(matches!(unknown, Err(Error::Unknown(_))), "{unknown:?}");
+        failing.store(false, Ordering::Relaxed);
+        let refused = put(&store, "/b", 1).await;
+        assert!(matches!(refused, Err(Error::Unavailable { .. })), "{refused:?}");
+        drop(store);
+        let store = SqliteStore::open(&path, TUNING).expect("open again");
+        assert_eq!(store.head().await.expect("head"), written);
+        committed(put(&store, "/a", 3).await);
+    }
+}

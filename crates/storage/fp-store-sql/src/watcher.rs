@@ -1,0 +1,87 @@
+//! Watches a SQL store. A watcher reads from the hub, or from the table when it has fallen behind.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use fp_base::Revision;
+use fp_store::{Batch, Error, Watcher};
+use tokio::sync::watch;
+
+use crate::hub::{Found, Head, Hub};
+use crate::postgres::shared;
+use crate::rows;
+use crate::sqlite::shared::Shared;
+
+/// Where a watcher that is behind the ring reads on.
+#[derive(Clone)]
+pub(crate) enum Log {
+    Sqlite(Arc<Shared>),
+    Postgres(Arc<shared::Shared>),
+}
+
+impl Log {
+    fn hub(&self) -> &Hub {
+        match self {
+            Self::Sqlite(shared) => &shared.hub,
+            Self::Postgres(shared) => &shared.hub,
+        }
+    }
+
+    async fn page(&self, prefix: &Arc<str>, cursor: Revision) -> Result<Batch, Error> {
+        match self {
+            Self::Sqlite(shared) => {
+                let (prefix, last) = (prefix.clone(), shared.hub.head()?);
+                let page = move |conn: &_| rows::log_page(conn, &prefix, cursor, last);
+                shared.readers.read(page).await
+            }
+            Self::Postgres(shared) => shared.log_page(prefix, cursor).await,
+        }
+    }
+}
+
+pub(crate) struct SqlWatcher {
+    log: Log,
+    pub(crate) head: watch::Receiver<Head>,
+    pub(crate) prefix: Arc<str>,
+    /// Everything up to here has been delivered.
+    pub(crate) cursor: Revision,
+}
+
+impl SqlWatcher {
+    /// Watches from revision `from` on, inclusive; `oldest` is the compact revision.
+    pub(crate) fn start(
+        log: Log,
+        prefix: &str,
+        from: Revision,
+        oldest: Revision,
+    ) -> Result<Box<dyn Watcher>, Error> {
+        let cursor = Revision(from.0 - 1).max(Revision::ZERO);
+        if cursor < oldest {
+            return Err(Error::Compacted { asked: from, oldest: oldest.next() });
+        }
+        let head = log.hub().head.subscribe();
+        Ok(Box::new(Self { log, head, prefix: prefix.into(), cursor }))
+    }
+}
+
+#[async_trait]
+impl Watcher for SqlWatcher {
+    async fn next(&mut self) -> Result<Batch, Error> {
+        loop {
+            if self.head.borrow_and_update().closed {
+                return Err(Error::closed());
+            }
+            let batch = match self.log.hub().find(&self.prefix, self.cursor) {
+                Found::Batch(batch) => batch,
+                Found::Behind => self.log.page(&self.prefix, self.cursor).await?,
+                Found::UpToDate => {
+                    // The sender lives in `log`, so this waits for a commit or the end.
+                    let _ = self.head.changed().await;
+                    continue;
+                }
+            };
+            self.cursor = batch.progress;
+            return Ok(batch);
+        }
+    }
+}
