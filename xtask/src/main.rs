@@ -1,49 +1,55 @@
-//! Checks on the house itself: `cargo xtask tidy`.
+//! Checks the structure of the repository.
 //!
-//! Fails when a crate uses one that its floor forbids, when a module has no `//!`, when a crate
-//! lies in a folder that is not its floor, or when anything but the history tests has the bugs that
-//! those switch on. Lists long files and functions as places to look
-//! at, and fails nothing for them.
+//! `cargo xtask tidy` fails on forbidden dependencies, import cycles, missing module docs and an
+//! outdated table of crates. It also lists long files and functions, without failing.
+//! `cargo xtask crates` regenerates the table of crates in `ARCHITECTURE.md`.
 
 mod cycles;
-mod floors;
 mod imports;
+mod layers;
 mod sources;
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+
+const ARCHITECTURE: &str = "ARCHITECTURE.md";
 
 fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
-        Some("tidy") => tidy(),
-        _ => bail!("usage: cargo xtask tidy"),
+        Some("tidy") => tidy(&root()?),
+        Some("crates") => update_crate_table(&root()?),
+        _ => bail!("usage: cargo xtask tidy|crates"),
     }
 }
 
-fn tidy() -> Result<()> {
-    let root = root()?;
-    let metadata = floors::metadata(&root)?;
-    let mut faults = floors::check(&metadata, &root)?;
-    let sources = sources::sources(&root)?;
-    faults.extend(sources::check(&sources));
-    faults.extend(cycles::check(&sources)?);
-    for place in sources::long(&sources) {
-        println!("look at {place}");
+fn tidy(root: &Path) -> Result<()> {
+    let (packages, sources) = (layers::packages(root)?, sources::read_all(root)?);
+    let mut errors = layers::check(&packages);
+    errors.extend(sources::check(&sources));
+    errors.extend(cycles::check(&sources)?);
+    let document = fs::read_to_string(root.join(ARCHITECTURE))?;
+    if layers::with_table(&document, &packages)? != document {
+        errors.push(format!("{ARCHITECTURE} is out of date; run `cargo xtask crates`"));
     }
-    if faults.is_empty() {
-        println!("tidy: {} source files, no fault", sources.len());
-        return Ok(());
+    for finding in sources::too_long(&sources) {
+        println!("long: {finding}");
     }
-    for fault in &faults {
-        eprintln!("{fault}");
-    }
-    bail!("{} faults", faults.len())
+    ensure!(errors.is_empty(), "{}", errors.join("\n"));
+    println!("tidy: {} source files, no import cycles, no errors", sources.len());
+    Ok(())
+}
+
+fn update_crate_table(root: &Path) -> Result<()> {
+    let path = root.join(ARCHITECTURE);
+    let document = layers::with_table(&fs::read_to_string(&path)?, &layers::packages(root)?)?;
+    Ok(fs::write(path, document)?)
 }
 
 fn root() -> Result<PathBuf> {
-    // As cargo says it now: clones share a build folder, and this program may be another's.
-    let here = std::env::var_os("CARGO_MANIFEST_DIR").context("run me with cargo")?;
-    let here = Path::new(&here);
-    Ok(here.parent().context("xtask lies in the workspace")?.to_owned())
+    // Clones share a target directory, so the path at compile time may belong to another clone.
+    let xtask =
+        std::env::var_os("CARGO_MANIFEST_DIR").context("xtask must be run through cargo")?;
+    Ok(Path::new(&xtask).parent().context("find the workspace root")?.to_owned())
 }

@@ -1,13 +1,13 @@
-//! Module docs and sizes.
+//! Reads the Rust sources and checks their module docs, names and lengths.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// Lines of a file without its tests; longer ones are listed.
+/// Files with more lines than this, excluding tests, are listed.
 const FILE_LINES: usize = 600;
-/// Lines of a function; longer ones are listed.
+/// Functions with more lines than this are listed.
 const FUNCTION_LINES: usize = 70;
 
 pub struct Source {
@@ -15,18 +15,18 @@ pub struct Source {
     pub text: String,
 }
 
-/// Every Rust source of the workspace.
-pub fn sources(root: &Path) -> Result<Vec<Source>> {
+/// Reads every Rust file in the workspace.
+pub fn read_all(root: &Path) -> Result<Vec<Source>> {
     let mut out = Vec::new();
-    for folder in ["crates", "xtask", "tests", "bench", "fuzz"] {
-        collect(root, &root.join(folder), &mut out)?;
+    for directory in ["crates", "xtask", "tests", "fuzz"] {
+        collect(root, &root.join(directory), &mut out)?;
     }
     out.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(out)
 }
 
-fn collect(root: &Path, folder: &Path, out: &mut Vec<Source>) -> Result<()> {
-    let Ok(entries) = fs::read_dir(folder) else { return Ok(()) };
+fn collect(root: &Path, directory: &Path, out: &mut Vec<Source>) -> Result<()> {
+    let Ok(entries) = fs::read_dir(directory) else { return Ok(()) };
     for entry in entries {
         let path = entry?.path();
         if path.is_dir() && !path.ends_with("target") {
@@ -40,24 +40,24 @@ fn collect(root: &Path, folder: &Path, out: &mut Vec<Source>) -> Result<()> {
     Ok(())
 }
 
-/// Files without module docs, and names that say nothing.
+/// Returns an error for each file that lacks module docs or has a vague name.
 pub fn check(sources: &[Source]) -> Vec<String> {
-    let mut faults = Vec::new();
+    let mut errors = Vec::new();
     for source in sources {
         let path = source.path.display();
         if !source.text.trim_start().starts_with("//!") {
-            faults.push(format!("{path} does not begin with //!"));
+            errors.push(format!("{path} does not begin with //!"));
         }
         let stem = source.path.file_stem().and_then(|s| s.to_str()).unwrap_or_default();
         if ["mod", "utils", "util", "common", "helpers", "manager"].contains(&stem) {
-            faults.push(format!("{path}: the name {stem} says nothing"));
+            errors.push(format!("{path}: the name {stem} is too vague"));
         }
     }
-    faults
+    errors
 }
 
-/// Long files and functions.
-pub fn long(sources: &[Source]) -> Vec<String> {
+/// Lists the files and functions that exceed the recommended length.
+pub fn too_long(sources: &[Source]) -> Vec<String> {
     let mut out = Vec::new();
     for source in sources {
         let path = source.path.display();
@@ -77,14 +77,17 @@ pub fn long(sources: &[Source]) -> Vec<String> {
     out
 }
 
-/// Line, name and length of every function: from its `fn` to the brace at the same indent.
+/// Returns the line, name and length of every function. A function ends at the next closing brace
+/// with the same indentation.
 fn functions<'a>(lines: &[&'a str]) -> Vec<(usize, &'a str, usize)> {
     let mut out = Vec::new();
     for (at, line) in lines.iter().enumerate() {
         let indent = line.len() - line.trim_start().len();
         let Some(rest) = line.split("fn ").nth(1) else { continue };
         let head = line.trim_start();
-        if !["fn ", "pub", "async fn ", "const fn "].iter().any(|s| head.starts_with(s)) {
+        if line.ends_with(';')
+            || !["fn ", "pub", "async fn ", "const fn "].iter().any(|s| head.starts_with(s))
+        {
             continue;
         }
         let name = rest.split(['(', '<']).next().unwrap_or_default();

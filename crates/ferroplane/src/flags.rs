@@ -3,7 +3,7 @@
 mod table;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use fp_object::duration;
+use fp_go::duration;
 
 pub use self::table::Kind;
 use self::table::Kind::{Bool, List, Value};

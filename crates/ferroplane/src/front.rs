@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use fp_front::{Ended, FrontOptions, systemd};
-use fp_object::duration;
+use fp_go::duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::info;
 

@@ -106,6 +106,7 @@ pub fn check(informer: &Informer, accepted: &[Kind]) -> Result<(), Unenforced> {
 
 #[cfg(test)]
 mod tests {
+    use fp_base::Segment;
     use std::sync::Arc;
 
     use expect_test::expect;
@@ -119,8 +120,8 @@ mod tests {
         let informer = Informer::new();
         let mut entries = Vec::new();
         for (group, resource, n) in resources {
-            let table =
-                informer.table(&TableId { gr: Gr::new(group, resource), segment: "".into() });
+            let table = informer
+                .table(&TableId { gr: Gr::new(group, resource), segment: Segment::Builtin });
             for i in 0..*n {
                 let name = format!("g{i}").into();
                 let key = ObjectKey { cluster: ClusterName::root(), namespace: "".into(), name };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use fp_base::{ClusterScope, Gr};
+use fp_base::{ClusterScope, Gr, Segment};
 use fp_informer::TableId;
 use fp_kcp::api::Phase;
 use fp_kcp::indexes::Indexes;
@@ -108,7 +108,8 @@ impl State {
         let mut objects = BTreeMap::<_, u64>::new();
         for table in informer.tables() {
             let name = table.id().gr.to_string();
-            let is_named = table.id().segment.is_empty() || KCP_RESOURCES.contains(&&*name);
+            let is_named =
+                table.id().segment == Segment::Builtin || KCP_RESOURCES.contains(&&*name);
             let resource = if is_named { name } else { "other".into() };
             *objects.entry(resource).or_default() += table.count(&ClusterScope::All, None);
         }
@@ -117,7 +118,7 @@ impl State {
 
     fn workspace_phases(&self) -> Vec<Phase> {
         let Some(identity) = self.indexes.paths.tenancy_identity() else { return Vec::new() };
-        let table = TableId { gr: Gr::new(group::TENANCY, "workspaces"), segment: identity.into() };
+        let table = TableId { gr: Gr::new(group::TENANCY, "workspaces"), segment: identity };
         let n_all = self.backend.informer().table(&table).count(&ClusterScope::All, None);
         let mut phases = self.indexes.paths.workspace_phases();
         // The path index only has the workspaces that have been given a cluster.

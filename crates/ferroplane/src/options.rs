@@ -10,7 +10,7 @@ use fp_kcp::admission::counts::SizeLimits;
 use fp_net::dial::{Network, NotANetwork};
 use fp_store_etcd::Servers;
 use fp_store_sql::{Dsn, TlsFiles, shown_dsn};
-use fp_verbs::fairness::{self, Limits};
+use fp_verbs::limits::fairness::{self, Limits};
 
 use self::shutdown::Ending;
 use crate::audit::AuditOptions;

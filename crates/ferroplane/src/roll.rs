@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use fp_front::Kind;
+use fp_go::duration;
 use fp_roll::begin::{self, Refused, Request};
 use fp_roll::context::{self, Settings};
 use fp_roll::error::Error;
@@ -15,8 +16,6 @@ use fp_roll::events::Events;
 use fp_roll::execute::{Execution, Outcome};
 use fp_roll::journal::Journal;
 use fp_roll::{lock, plan, process};
-
-use fp_object::duration;
 
 /// What an exit code says.
 const ROLLED_BACK: u8 = 1;

@@ -145,7 +145,7 @@ async fn serve(
         health: health(&backend, &ready),
         version: version::document(),
         openid: issuer::documents(&account_keys, &urls.external_address),
-        started: fp_object::time::now(),
+        started: fp_go::time::now(),
         external_address: urls.external_address.clone(),
         goaway_chance: options.goaway_chance,
         stays_ready: options.ending.leaves_idle_connections(),
@@ -398,7 +398,7 @@ fn bootstrap_config(options: &Options, urls: &Urls) -> fp_kcp::bootstrap::Config
         virtual_workspace_url: urls.virtual_workspace.clone(),
         batteries: options.batteries.iter().cloned().collect(),
         home_creator_groups: options.home_creator_groups.clone(),
-        now: fp_object::time::now(),
+        now: fp_go::time::now(),
     }
 }
 

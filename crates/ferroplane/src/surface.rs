@@ -18,8 +18,8 @@ use fp_net::dial::{Network, Post};
 use fp_object::status::Status;
 use fp_registry::store::StoreBackend;
 use fp_verbs::Surface;
+use fp_verbs::limits::pool::Pool;
 use fp_verbs::outbound::{Outbound, Reply};
-use fp_verbs::pool::Pool;
 use tracing::warn;
 
 use crate::content::Content;

@@ -23,7 +23,10 @@ pub const JSON: Target = Target {
     check: |input| {
         let _ = json::scan_meta(input);
         let _ = (json::metadata_slice(input), partial::from_json(input, "v1"));
-        assert_eq!(json::take_in(input, "1", "c").is_ok(), json::decode_stored(input).is_ok());
+        assert_eq!(
+            json::take_in(input, "1", ("kcp.io/cluster", "c")).is_ok(),
+            json::decode_stored(input).is_ok()
+        );
         let Ok((value, strict)) = json::decode_value(input) else { return };
         let _ = json::strict_message(&strict);
         let plain = json::to_vec(&value);

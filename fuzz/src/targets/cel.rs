@@ -8,8 +8,8 @@ use fp_cel::limits::{COST_PER_CALL_MAX, Limits};
 use fp_cel::program::{Effort, Env};
 use fp_cel::value::read_any;
 use fp_cel::{Program, Type};
+use fp_go::regexp::Patterns;
 use fp_object::Value;
-use fp_object::go::regexp::Patterns;
 use serde_json::json;
 
 use crate::{Shape, Target, seeds};

@@ -1,8 +1,9 @@
 //! Schemas, and the CRDs that bring them.
 
+use fp_base::Segment;
 use fp_object::{Object, Value, proto};
 use fp_schema::structural::Structural;
-use fp_schema::{Origin, Segment, Sub, crd, from_crd};
+use fp_schema::{Origin, Sub, crd, from_crd};
 use serde_json::json;
 
 use super::input::{object, parts};

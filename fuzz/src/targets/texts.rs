@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 
-use fp_object::go::{netip, regexp, url as go_url};
+use fp_go::quantity::Quantity;
+use fp_go::{Budget, netip, regexp, strfmt, time, url as go_url};
 use fp_object::jsonpath::{self, JsonPath};
-use fp_object::quantity::Quantity;
+use fp_object::names;
 use fp_object::selector::{FieldSelector, LabelSelector};
-use fp_object::{Budget, names, strfmt, time};
 use serde_json::json;
 
 use super::input::{parts, text};
@@ -235,7 +235,7 @@ pub const FORMATS: Target = Target {
     check: |input| {
         let text = utf8(input);
         let _ = (strfmt::is_uuid(text, None), strfmt::is_base64(text), strfmt::is_date(text));
-        let _ = (strfmt::is_date_time(text), netip::parse_addr(text), fp_object::go::quote(text));
+        let _ = (strfmt::is_date_time(text), netip::parse_addr(text), fp_go::quote(text));
         if let Ok(prefix) = netip::parse_prefix(text) {
             let _ = prefix.masked();
         }

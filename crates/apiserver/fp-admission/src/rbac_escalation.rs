@@ -12,7 +12,7 @@ use fp_auth::{Attributes as Asked, Authorizer, PolicyRule, rules};
 use fp_base::{ClusterName, ClusterScope};
 use fp_object::meta::Meta;
 use fp_object::status::{About, Status};
-use fp_object::{Object, Value, go};
+use fp_object::{Object, Value};
 
 use crate::{Attributes, Operation, Plugin};
 
@@ -147,7 +147,7 @@ impl RbacEscalation {
         let described: Vec<String> = described.into_iter().collect();
         let mut why = format!(
             "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}",
-            go::quote(&user.name),
+            fp_go::quote(&user.name),
             quoted(&user.groups),
             described.join("\n")
         );
@@ -211,7 +211,7 @@ fn compact(rules: Vec<PolicyRule>) -> Vec<PolicyRule> {
 
 /// `["a" "b"]`, as Go prints a list of strings with `%q`.
 fn quoted(list: &[String]) -> String {
-    let items: Vec<String> = list.iter().map(|s| go::quote(s)).collect();
+    let items: Vec<String> = list.iter().map(|s| fp_go::quote(s)).collect();
     format!("[{}]", items.join(" "))
 }
 

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use std::task::{Context, Poll, Waker};
 
 use fp_auth::User;
-use fp_base::{ClusterName, Gr};
-use fp_schema::{Origin, ResourceInfo, Scope, Segment, Sub};
+use fp_base::{ClusterName, Gr, Segment};
+use fp_schema::{Origin, ResourceInfo, Scope, Sub};
 
 use crate::{Attributes, Operation};
 

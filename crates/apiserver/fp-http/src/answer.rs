@@ -6,7 +6,7 @@ use bytes::Bytes;
 use fp_builtin::tables::meta;
 use fp_object::status::Status;
 use fp_object::{Value, proto};
-use fp_verbs::memory::Share;
+use fp_verbs::limits::memory::Share;
 use http::header::{
     ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, HeaderName, RETRY_AFTER,
     USER_AGENT, VARY, WARNING, X_CONTENT_TYPE_OPTIONS,

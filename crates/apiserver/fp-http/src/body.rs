@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use fp_object::status::Status;
-use fp_verbs::memory::{OBJECT_FACTOR, Share};
+use fp_verbs::limits::memory::{OBJECT_FACTOR, Share};
 use futures_util::Stream;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http_body_util::BodyExt;

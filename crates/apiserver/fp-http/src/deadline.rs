@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fp_object::duration;
+use fp_go::duration;
 use fp_object::status::Status;
 use fp_verbs::RequestContext;
 use fp_verbs::request::{Query, Verb, first};

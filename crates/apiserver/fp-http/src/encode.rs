@@ -12,7 +12,7 @@ use fp_object::meta::Meta;
 use fp_object::proto::{self, Message};
 use fp_object::status::Status;
 use fp_object::{Object, Value, json};
-use fp_verbs::list::ListMeta;
+use fp_verbs::read::list::ListMeta;
 use fp_verbs::view::{Content, View};
 
 use crate::negotiate::{Accepted, Format, Shape};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fp_net::Peer;
-use fp_verbs::fairness::pacing::Pacer;
-use fp_verbs::memory::Spare;
+use fp_verbs::limits::fairness::pacing::Pacer;
+use fp_verbs::limits::memory::Spare;
 use fp_verbs::request::Action;
 use fp_verbs::{RequestContext, Surface, context};
 use futures_util::stream;

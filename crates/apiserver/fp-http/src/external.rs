@@ -11,7 +11,7 @@ use bytes::Bytes;
 use fp_auth::{User, Verdict};
 use fp_net::Upstream;
 use fp_object::status::{Reason, Status};
-use fp_verbs::memory::Share;
+use fp_verbs::limits::memory::Share;
 use fp_verbs::request::flag;
 use fp_verbs::surface::Gate;
 use fp_verbs::{RequestContext, Surface};

@@ -12,11 +12,12 @@ use fp_auth::{
     AUTHENTICATED, Attributes, Authenticator, Authorizer, Credentials, UNAUTHENTICATED, User,
 };
 use fp_base::ClusterScope;
+use fp_base::well_known::{DERIVED_USER_PREFIX, DOMAIN};
 use fp_net::Peer;
 use fp_object::status::{About, Status};
 use fp_verbs::RequestContext;
 use fp_verbs::authorize::forbidden;
-use fp_verbs::memory;
+use fp_verbs::limits::memory;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
@@ -213,15 +214,15 @@ fn reserved(caller: &User, asked: &Asked) -> bool {
             || name.starts_with("system:serviceaccounts:")
             || name == UNAUTHENTICATED;
         // kcp's binding identities stand in RBAC beside plain names: they are as good as a group.
-        let special = name.starts_with("system:") || name.starts_with("apis.kcp.io:");
+        let special = name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX);
         special && !open && !caller.in_group(name)
     };
     let name = &asked.user;
-    let user = (name.starts_with("system:") || name.starts_with("apis.kcp.io:"))
+    let user = (name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX))
         && !name.starts_with(SERVICE_ACCOUNT)
         && name != fp_auth::ANONYMOUS
         && *name != caller.name;
-    user || asked.groups.iter().any(group) || asked.extra.keys().any(|key| key.contains("kcp.io"))
+    user || asked.groups.iter().any(group) || asked.extra.keys().any(|key| key.contains(DOMAIN))
 }
 
 pub fn asked(headers: &HeaderMap) -> Result<Option<Asked>, Status> {

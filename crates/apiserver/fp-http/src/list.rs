@@ -10,8 +10,8 @@ use fp_object::status::Status;
 use fp_object::{Object, Value, json, proto};
 use fp_schema::ResourceInfo;
 use fp_schema::table::{Include, Now, Options, Printer};
-use fp_verbs::list::{Items, List, ListMeta};
-use fp_verbs::memory::Share;
+use fp_verbs::limits::memory::Share;
+use fp_verbs::read::list::{Items, List, ListMeta};
 use fp_verbs::view::View;
 use http::Response;
 

@@ -4,12 +4,12 @@
 //! target that leads nowhere is therefore a [`Hidden`] answer, given only to a caller who may see
 //! the parent; everyone else is refused as in a cluster that they may not enter.
 
-use fp_auth::{ANONYMOUS, Attributes, Authorizer, User};
+use fp_auth::{ANONYMOUS, Attributes, User};
 use fp_base::url::{ClusterRef, is_shard_path};
-use fp_base::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gvr, PATH_BYTES_MAX};
 use fp_object::status::{About, Reason, Status};
 use fp_verbs::context::Authorized;
-use fp_verbs::{Directory, Located, RequestContext};
+use fp_verbs::{Directory, Located, RequestContext, Surface};
 
 use crate::exchange::UNKNOWN_VERB;
 use crate::unknown;
@@ -64,13 +64,13 @@ impl Lookup {
             Ok(ClusterRef::All) => (Some(ClusterScope::All), Self::Open),
             Ok(ClusterRef::Path(workspace)) => match directory.locate(&workspace) {
                 Located::Cluster { name, inactive } => {
-                    let is_closed = inactive && !is_served_when_inactive(path);
+                    let is_closed = inactive && !is_served_when_inactive(directory, path);
                     (
                         Some(ClusterScope::One(name)),
                         if is_closed { Self::Inactive } else { Self::Open },
                     )
                 }
-                located => hidden(answer(&workspace, located)),
+                located => hidden(answer(directory, &workspace, located)),
             },
             Err(_) => {
                 let text = cluster.unwrap_or_default();
@@ -94,12 +94,13 @@ impl Lookup {
             (Self::Inactive, Ok(_)) => {
                 let cluster = context.cluster.as_ref().and_then(ClusterScope::one);
                 let name = cluster.map_or("", ClusterName::as_str);
-                let about = About { group: "core.kcp.io", resource: "logicalclusters", name };
+                let Gvr { group, resource, .. } = &context.surface.directory.cluster_resource();
+                let about = About { group, resource, name };
                 Err(Status::forbidden(about, "logical cluster is marked inactive"))
             }
             (Self::Hidden(hidden), Ok(_)) => Err(hidden.answer),
             (Self::Hidden(hidden), Err(denied)) => {
-                let may_know = hidden.may_know(&*context.surface.authorizer, &context.user).await;
+                let may_know = hidden.may_know(&context.surface, &context.user).await;
                 Err(if may_know { hidden.answer } else { denied })
             }
             (Self::Invalid(_), Err(denied)) if context.user.name == ANONYMOUS => Err(denied),
@@ -110,8 +111,9 @@ impl Lookup {
 }
 
 /// See kcp's `pkg/server/filters/inactivelogicalcluster.go`.
-fn is_served_when_inactive(path: &str) -> bool {
-    path.starts_with("/openapi") || path.starts_with("/apis/core.kcp.io/v1alpha1/logicalclusters")
+fn is_served_when_inactive(directory: &dyn Directory, path: &str) -> bool {
+    let Gvr { group, version, resource } = directory.cluster_resource();
+    path.starts_with("/openapi") || path.starts_with(&format!("/apis/{group}/{version}/{resource}"))
 }
 
 fn nowhere() -> ClusterScope {
@@ -119,15 +121,14 @@ fn nowhere() -> ClusterScope {
 }
 
 /// kcp's response for a path that does not lead to a local cluster (`pkg/server/localproxy.go`).
-fn answer(path: &ClusterPath, located: Located) -> Status {
+fn answer(directory: &dyn Directory, path: &ClusterPath, located: Located) -> Status {
+    let Gvr { group, resource, .. } = &directory.workspace_resource();
     match located {
         Located::Mount(_) => Status::not_implemented("A mounted workspace"),
         Located::Unavailable => Status::unavailable("Not available."),
-        Located::Unknown | Located::Cluster { .. } => Status::not_found(About {
-            group: "tenancy.kcp.io",
-            resource: "workspaces",
-            name: path.as_str(),
-        }),
+        Located::Unknown | Located::Cluster { .. } => {
+            Status::not_found(About { group, resource, name: path.as_str() })
+        }
     }
 }
 
@@ -148,21 +149,22 @@ impl Hidden {
     }
 
     /// Whether `user` may have the true answer: who may get the workspace from its parent.
-    async fn may_know(&self, authorizer: &dyn Authorizer, user: &User) -> bool {
+    async fn may_know(&self, surface: &Surface, user: &User) -> bool {
         let scope = ClusterScope::One(self.above.clone());
+        let Gvr { group, version, resource } = &surface.directory.workspace_resource();
         let attributes = Attributes {
             user,
             cluster: Some(&scope),
             verb: "get",
-            group: "tenancy.kcp.io",
-            version: "v1alpha1",
-            resource: "workspaces",
+            group,
+            version,
+            resource,
             subresource: "",
             namespace: "",
             name: &self.child,
             path: None,
             deep: false,
         };
-        authorizer.authorize(&attributes).await.allowed()
+        surface.authorizer.authorize(&attributes).await.allowed()
     }
 }

@@ -19,7 +19,7 @@ use fp_object::status::{Reason, Status};
 use fp_schema::ResourceInfo;
 use fp_schema::openapi::{self, Listing};
 use fp_verbs::RequestContext;
-use fp_verbs::turns::Turns;
+use fp_verbs::limits::turns::Turns;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Response};

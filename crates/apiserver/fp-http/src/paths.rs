@@ -7,7 +7,7 @@ use fp_base::url::{self, Route};
 use fp_object::status::Status;
 use fp_object::{Value, json};
 use fp_verbs::RequestContext;
-use fp_verbs::memory::Share;
+use fp_verbs::limits::memory::Share;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response};
@@ -15,9 +15,9 @@ use prometheus::{Registry, TextEncoder};
 
 use crate::body::Body;
 use crate::health::Health;
-use crate::negotiate::JSON;
+use crate::negotiate::{self, JSON};
 use crate::statusz::Statusz;
-use crate::{answer, discovery, negotiate, openapi, pprof, unknown};
+use crate::{answer, discovery, openapi, pprof, unknown};
 
 const EXPOSITION: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4");
 const OPENID_CONFIGURATION: &str = "/.well-known/openid-configuration";

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
 use fp_verbs::context::Authorized;
-use fp_verbs::memory::Share;
+use fp_verbs::limits::memory::Share;
 use fp_verbs::request::{Method, Verb};
 use fp_verbs::{RequestContext, response};
 use http::request::Parts;

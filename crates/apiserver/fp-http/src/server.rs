@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fp_auth::Authenticator;
-use fp_verbs::fairness::{Fairness, Limits};
-use fp_verbs::memory::Memory;
+use fp_verbs::limits::fairness::{Fairness, Limits};
+use fp_verbs::limits::memory::Memory;
 
 use crate::drain::{Drain, Leave};
 use crate::health::{Health, Scope};

@@ -6,7 +6,7 @@
 use fp_auth::ANONYMOUS;
 use fp_net::Peer;
 use fp_object::status::Status;
-use fp_verbs::memory::{self, Memory, Spare};
+use fp_verbs::limits::memory::{self, Memory, Spare};
 use http::Response;
 use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE};
 use http::request::Parts;

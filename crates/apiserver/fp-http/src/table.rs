@@ -5,7 +5,7 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 pub use fp_schema::table::{Include, Options};
 use fp_schema::table::{Now, Printer};
-use fp_verbs::list::ListMeta;
+use fp_verbs::read::list::ListMeta;
 use fp_verbs::request::{Query, first};
 use fp_verbs::view::View;
 

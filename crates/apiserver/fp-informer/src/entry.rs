@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use fp_base::{ClusterName, Gr, Revision};
+use fp_base::{ClusterName, Gr, Revision, Segment};
 use fp_object::Object;
 
-/// A table of the informer: a resource as it is stored. `segment` is the storage key's segment
-/// after the resource: empty for built-ins, `customresources`, or an identity hash.
+/// Identifies a table of the informer by the resource and segment in its storage keys.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TableId {
     pub gr: Gr,
-    pub segment: Arc<str>,
+    pub segment: Segment,
 }
 
 /// Where an object lives within its table. `namespace` is empty for cluster-scoped objects.

@@ -229,13 +229,13 @@ impl Tables {
         let same = |id: &TableId| {
             *id.gr.group == *parts.group
                 && *id.gr.resource == *parts.resource
-                && *id.segment == *parts.segment
+                && id.segment == parts.segment
         };
         if let Some(known) = self.0.iter().find(|table| same(table.id())) {
             return known.clone();
         }
         let id =
-            TableId { gr: Gr::new(parts.group, parts.resource), segment: parts.segment.into() };
+            TableId { gr: Gr::new(parts.group, parts.resource), segment: parts.segment.clone() };
         let table = shared.informer.table(&id);
         if self.0.len() == TABLES_MAX {
             self.0.clear();

@@ -33,10 +33,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub fn table(&self, info: &ResourceInfo) -> Arc<Table> {
-        let segment = match info.segment.as_str() {
-            "" => Arc::default(),
-            segment => segment.into(),
-        };
+        let segment = info.segment.clone();
         self.informer.table(&TableId { gr: fp_keyspace::stored_gr(info).clone(), segment })
     }
 

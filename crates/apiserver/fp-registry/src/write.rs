@@ -135,7 +135,7 @@ pub(crate) async fn purge(
             shared.layout.join(&Parts {
                 group: &gr.group,
                 resource: &gr.resource,
-                segment,
+                segment: segment.clone(),
                 cluster: cluster.clone(),
                 namespace: &entry.key.namespace,
                 name: &entry.key.name,

@@ -13,17 +13,17 @@ use std::time::{Duration, Instant};
 pub use fp_audit::Stage;
 use fp_audit::{Level, Origin, Receipt, Record};
 use fp_auth::{Attributes, User, Verdict};
-use fp_base::ClusterScope;
+use fp_base::{ClusterScope, well_known};
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
 use time::OffsetDateTime;
 use tracing::Span;
 
 use crate::authorize;
+use crate::report::usage::Meter;
 use crate::report::{self, Report};
 use crate::request::{Action, Request};
 use crate::surface::{Gate, Resolved, Surface};
-use crate::usage::Meter;
 
 /// nginx's code for a request that the client has cancelled.
 const CANCELLED: u16 = 499;
@@ -282,14 +282,14 @@ impl RequestContext {
         let mut record =
             auditor.begin(&Attributes { user: &self.caller, ..self.attributes() }, &origin)?;
         if let Some(ClusterScope::One(cluster)) = &self.cluster {
-            record.annotate("tenancy.kcp.io/workspace", cluster.as_str());
-            record.annotate("kcp.io/cluster", cluster.as_str());
+            record.annotate(well_known::AUDIT_WORKSPACE, cluster.as_str());
+            record.annotate(well_known::CLUSTER, cluster.as_str());
             let needs_lookup = !self.workspace.starts_with("root:");
             let path =
                 needs_lookup.then(|| self.surface.directory.workspace_path(cluster)).flatten();
-            record.annotate("kcp.io/path", path.as_deref().unwrap_or(&self.workspace));
+            record.annotate(well_known::PATH, path.as_deref().unwrap_or(&self.workspace));
         } else {
-            record.annotate("kcp.io/path", &self.workspace);
+            record.annotate(well_known::PATH, &self.workspace);
         }
         Some(record)
     }

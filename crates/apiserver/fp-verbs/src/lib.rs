@@ -6,49 +6,23 @@
 //! Deliberately absent: hyper, SQL, what a Workspace is.
 
 pub mod context;
+pub mod limits;
 pub mod outbound;
+pub mod read;
 pub mod request;
 pub mod response;
 pub mod surface;
 
-mod audited;
 mod serve;
 
 pub mod authorize;
-pub mod fairness;
-pub mod memory;
-mod report;
+pub mod report;
 mod target;
-pub mod usage;
 
 mod conversion;
-mod lens;
-pub mod options;
-mod select;
-mod token;
 pub mod view;
 
-mod get;
-pub mod list;
-mod watch;
-
-pub mod pool;
-pub mod turns;
-
-mod body;
-mod fields;
-mod namespace;
-mod replicas;
-mod rounds;
-mod write;
-
-mod apply;
-mod crd;
-mod create;
-pub mod delete;
-mod metadata;
-mod patch;
-mod update;
+pub mod write;
 
 mod reviews;
 mod scale;

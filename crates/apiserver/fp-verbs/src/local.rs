@@ -20,20 +20,20 @@ use fp_registry::{Freshness, Guard, ListQuery};
 use fp_schema::{ResourceInfo, Sub, VersionInfo};
 use tracing::Instrument;
 
-use crate::body::{self, Expected};
 use crate::context::{self, RequestContext};
-use crate::delete::{self, Gone};
-use crate::fairness::pacing::Pacer;
-use crate::fields::Author;
-use crate::options::{DeleteOptions, Propagation};
+use crate::limits::fairness::pacing::Pacer;
+use crate::request::body::{self, Expected};
+use crate::request::options::{DeleteOptions, Propagation};
 use crate::request::{Action, Verb};
 use crate::status::{about, from_registry};
 use crate::surface::{Resolved, Surface};
 use crate::target::Target;
-use crate::update::{self, Change, Replace};
-use crate::view::Content;
-use crate::write::{Stored, Write};
-use crate::{create, metadata, view};
+use crate::view::{self, Content};
+use crate::write::delete::{self, Gone};
+use crate::write::fields::Author;
+use crate::write::steps::{Stored, Write};
+use crate::write::update::{self, Change, Replace};
+use crate::write::{create, metadata};
 
 /// Who manages the fields that the server itself writes: as what kcp's clients call themselves.
 const MANAGER: &str = "kcp";

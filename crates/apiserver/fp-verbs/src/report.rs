@@ -1,7 +1,9 @@
 //! What a finished request leaves behind: the fields of its span, a log line and metrics.
 
+pub(crate) mod audited;
 mod metrics;
 mod throttle;
+pub mod usage;
 
 use std::net::IpAddr;
 use std::time::Duration;

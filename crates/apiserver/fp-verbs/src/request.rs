@@ -1,5 +1,8 @@
 //! A request as the verbs take it.
 
+pub(crate) mod body;
+pub mod options;
+
 use bytes::Bytes;
 use fp_auth::{Attributes, User};
 use fp_base::ClusterScope;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use fp_object::Object;
 use fp_schema::ResourceInfo;
 
-use crate::list::List;
+use crate::read::list::List;
 use crate::view::{View, WatchEvent};
 
 pub enum Response {

@@ -4,17 +4,18 @@
 //! `registry/authentication/selfsubjectreview`.
 
 use fp_auth::{Attributes, Decision, User};
+use fp_go::time;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::{Object, Value, time};
+use fp_object::{Object, Value};
 use serde_json::json;
 
-use crate::body::{self, Expected};
-use crate::fields::{self, Author};
-use crate::options::{WriteKind, WriteOptions};
 use crate::request::Request;
+use crate::request::body::{self, Expected};
+use crate::request::options::{WriteKind, WriteOptions};
 use crate::response::Response;
 use crate::target::Target;
+use crate::write::fields::{self, Author};
 
 pub async fn create(
     target: Target<'_>,

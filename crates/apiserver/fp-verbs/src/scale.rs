@@ -11,18 +11,18 @@ use fp_object::{Object, Value};
 use fp_schema::Scale;
 use serde_json::json;
 
-use crate::apply::Config;
-use crate::fields::{Author, manager};
-use crate::options::{self, WriteKind, WriteOptions};
-use crate::patch::{self, Patch};
-use crate::replicas::keys;
+use crate::request::options::{self, WriteKind, WriteOptions};
 use crate::request::{Media, Query, Request};
 use crate::response::Response;
 use crate::status::from_registry;
 use crate::target::Target;
-use crate::update::{self, Change};
 use crate::view::Content;
-use crate::write::Write;
+use crate::write::apply::Config;
+use crate::write::fields::{Author, manager};
+use crate::write::patch::{self, Patch};
+use crate::write::replicas::keys;
+use crate::write::steps::Write;
+use crate::write::update::{self, Change};
 
 const API_VERSION: &str = "autoscaling/v1";
 
@@ -184,7 +184,7 @@ pub async fn update(
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Update)?;
-    let body = crate::body::read_plain(request.media, &request.body, "Scale")?;
+    let body = crate::request::body::read_plain(request.media, &request.body, "Scale")?;
     run(target, options, Wanted::Body(body), request, warnings).await
 }
 

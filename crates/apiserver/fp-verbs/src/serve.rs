@@ -8,14 +8,17 @@ use fp_object::status::{About, Status};
 use fp_schema::{Origin, ResourceInfo, Sub, VersionInfo};
 
 use crate::context::{Authorized, RequestContext};
-use crate::memory::Share;
-use crate::namespace::is_namespace;
+use crate::limits::memory::Share;
+use crate::read::{get, list, watch};
+use crate::report::audited;
 use crate::request::{Action, Request, Verb};
 use crate::response::Response;
 use crate::status::no_such_method;
 use crate::target::Target;
-use crate::update::sub_of;
-use crate::{audited, create, delete, get, list, patch, reviews, scale, update, watch};
+use crate::write::namespace::is_namespace;
+use crate::write::update::{self, sub_of};
+use crate::write::{create, delete, patch};
+use crate::{reviews, scale};
 
 /// Serves a resource request. Warnings are added to the context, even if the request fails.
 pub async fn serve(

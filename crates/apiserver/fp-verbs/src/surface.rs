@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use fp_auth::{Attributes, Verdict};
-use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr};
 use fp_informer::ObjectKey;
 use fp_schema::ResourceInfo;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 pub use crate::conversion::memo::Memo as Converted;
+use crate::limits::pool::Pool;
+use crate::limits::turns::Turns;
 use crate::outbound::Outbound;
-use crate::pool::Pool;
+use crate::report::usage::Usage;
 use crate::request::Action;
-use crate::turns::Turns;
-use crate::usage::Usage;
 
 /// One server's parts.
 #[derive(Clone)]
@@ -69,6 +69,14 @@ pub enum Located {
 pub trait Directory: Send + Sync + 'static {
     /// A path of one segment that is a cluster's name needs no lookup and is always `Cluster`.
     fn locate(&self, path: &ClusterPath) -> Located;
+
+    /// Returns the resource that represents a cluster in its parent. A user who may `get` that object
+    /// may learn whether the cluster exists.
+    fn workspace_resource(&self) -> Gvr;
+
+    /// Returns the resource that represents a cluster inside itself. It is served even while the
+    /// cluster is inactive.
+    fn cluster_resource(&self) -> Gvr;
 
     /// The path of a cluster's workspace, for logs and audit events.
     fn workspace_path(&self, cluster: &ClusterName) -> Option<String>;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fp_auth::User;
+use fp_base::well_known::ORIGINAL_API_VERSION;
 use fp_base::{ClusterName, ClusterScope};
 use fp_informer::{Entry, ObjectKey};
 use fp_object::Object;
@@ -11,13 +12,10 @@ use fp_object::status::{About, Status};
 use fp_registry::Place;
 use fp_schema::{ResourceInfo, Sub, VersionInfo};
 
-use crate::memory::{self, Share};
+use crate::limits::memory::{self, Share};
+use crate::status;
 use crate::surface::Surface;
-use crate::view::View;
-use crate::{status, view};
-
-/// kcp's annotation on objects of a metadata read across clusters: the apiVersion each has.
-const ORIGINAL_API_VERSION: &str = "kcp.io/original-api-version";
+use crate::view::{self, View};
 
 /// Who asks for what.
 #[derive(Clone, Copy)]

@@ -8,8 +8,11 @@ pub mod cluster;
 pub mod fair;
 pub mod resource;
 pub mod revision;
+pub mod segment;
 pub mod url;
+pub mod well_known;
 
 pub use cluster::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
 pub use resource::{Gr, Gv, Gvk, Gvr};
-pub use revision::{Identity, Revision};
+pub use revision::Revision;
+pub use segment::{Identity, Segment};

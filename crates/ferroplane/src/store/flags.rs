@@ -3,7 +3,7 @@
 
 use Class::{Acts, NoMeaning, Refused};
 use clap::ArgMatches;
-use fp_object::duration;
+use fp_go::duration;
 
 use crate::flags::Error;
 

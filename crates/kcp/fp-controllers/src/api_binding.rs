@@ -9,18 +9,17 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::{Change, Entry, ObjectKey};
 use fp_kcp::api::{self, ApiBindingSpec, ApiBindingStatus, ApiExportSpec};
 use fp_kcp::names::{self, group, system};
 use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 
-use crate::action;
-use crate::builtin_names;
 use crate::routes::{Controller, Keys, Route};
 use crate::world::{World, key};
+use crate::{action, builtin_names};
 use conflict::{Holder, Other, Others};
 use plan::{Binding, Exported, Snapshot};
 

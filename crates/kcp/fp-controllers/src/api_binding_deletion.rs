@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::ObjectKey;
 use fp_kcp::api::{self, ApiBindingStatus};
 use fp_kcp::conditions::{self, Condition};
 use fp_kcp::names::{self, condition, group};
+use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_object::{Object, time};
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::content::{self, Remaining};
@@ -66,7 +67,7 @@ impl Deletion {
     async fn empty(&self, at: &ObjectKey, due: &BTreeSet<Bound>) -> Result<Remaining, Error> {
         let mut left = Remaining::default();
         for info in self.0.served(&at.cluster) {
-            let fp_schema::Segment::Identity(identity) = &info.segment else { continue };
+            let fp_base::Segment::Identity(identity) = &info.segment else { continue };
             let is_it = |b: &&Bound| {
                 b.0 == *info.gr.group && b.1 == *info.gr.resource && b.3 == identity.as_str()
             };

@@ -5,10 +5,10 @@ pub mod plan;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use fp_go::time;
 use fp_informer::{Change, ObjectKey};
 use fp_kcp::api::{self, ApiExportSpec};
 use fp_kcp::names::group;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::action;

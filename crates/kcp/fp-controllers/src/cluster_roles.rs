@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::{Budget, Spent};
 use fp_informer::{Entry, ObjectKey};
 use fp_kcp::names::group;
 use fp_object::meta::Meta;
 use fp_object::selector::LabelSelector;
-use fp_object::{Budget, Object, Spent, Value};
+use fp_object::{Object, Value};
 use fp_runtime::{Error, Next, Reconciler};
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -10,7 +10,7 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
-use fp_verbs::delete::Gone;
+use fp_verbs::write::delete::Gone;
 use futures_util::future::join_all;
 
 use crate::garbage::plan::waits;

@@ -6,19 +6,18 @@ pub mod plan;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use fp_go::time;
 use fp_informer::ObjectKey;
 use fp_kcp::names::group;
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, time};
+use fp_object::{Object, Value};
 use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::crd::names::Taken;
 use fp_schema::{Origin, ResourceInfo};
 
-use crate::action;
-use crate::builtin_names;
-use crate::content;
 use crate::routes::{Controller, Keys, Route};
 use crate::world::{World, cluster_scoped, gvr, key};
+use crate::{action, builtin_names, content};
 use plan::Snapshot;
 
 pub const CONTROLLER: Controller = Controller {

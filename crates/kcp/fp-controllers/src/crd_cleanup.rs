@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::ObjectKey;
 use fp_kcp::api::{self, ApiBindingStatus};
 use fp_kcp::names::{group, system};
 use fp_object::meta::Meta;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::routes::{Controller, Keys, Route};

@@ -5,10 +5,10 @@ pub mod plan;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use fp_go::time;
 use fp_informer::{Change, ChangeKind, Entry, ObjectKey};
 use fp_kcp::names::{self, group};
 use fp_object::meta::Meta;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::action;

@@ -21,7 +21,7 @@ use fp_object::{Object, json};
 use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::ResourceInfo;
 use fp_verbs::local::{At, Preconditions};
-use fp_verbs::options::Propagation;
+use fp_verbs::request::options::Propagation;
 
 use self::owners::Place;
 use self::plan::{FOREGROUND, ORPHAN, Owner, Verdict, verdict, waits};

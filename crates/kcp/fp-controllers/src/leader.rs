@@ -10,12 +10,13 @@ pub mod plan;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fp_base::{ClusterName, Gr, Gvr, Revision};
+use fp_base::{ClusterName, Gr, Gvr, Revision, Segment};
+use fp_go::time;
 use fp_informer::{Change, ChangeKind, Informer, ObjectKey, Observer, TableId};
 use fp_kcp::names::system;
+use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::{Object, time};
 use fp_verbs::LocalClient;
 use fp_verbs::local::At;
 use serde_json::json;
@@ -70,7 +71,7 @@ impl Election {
         };
         let (key, epoch_key) = (key(&config.name), key(&config.epoch_name()));
         let (send, seen) = watch::channel(Seen { lease: None, at: Instant::now(), epoch: None });
-        let table = TableId { gr: Gr::new(GROUP, RESOURCE), segment: "".into() };
+        let table = TableId { gr: Gr::new(GROUP, RESOURCE), segment: Segment::Builtin };
         let leases = informer.table(&table);
         let see: Observer = Arc::new(move |id: &TableId, change: &Change| {
             if *id != table {

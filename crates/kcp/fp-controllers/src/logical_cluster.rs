@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fp_base::{ClusterName, Gvr};
+use fp_go::time;
 use fp_informer::{Change, ObjectKey};
 use fp_kcp::api::{ExportRef, TypeRef};
 use fp_kcp::names::{self, group};
 use fp_kcp::references;
 use fp_kcp::workspacetype::WorkspaceType;
+use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_object::{Object, time};
 use fp_runtime::{Error, Next, Reconciler};
 
 use self::plan::WORKSPACE_ADMIN;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::{Change, ChangeKind, Entry, ObjectKey, TableId};
 use fp_kcp::api::Phase;
 use fp_kcp::names::{self, group};
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::ResourceInfo;
 use futures_util::future::join_all;

@@ -6,10 +6,11 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::{Change, ChangeKind, ObjectKey, TableId};
+use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::{Object, time};
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::content::{self, Remaining};

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::{Change, ObjectKey};
 use fp_kcp::api::{self, LogicalClusterSpec, ShardSpec, WorkspaceSpec};
 use fp_kcp::names::{self, group};
 use fp_kcp::{hash, workspacetype};
 use fp_object::meta::Meta;
 use fp_object::selector::LabelSelector;
-use fp_object::time;
 use fp_runtime::{Error, Next, Reconciler};
 use parking_lot::Mutex;
 

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
+use fp_go::time;
 use fp_informer::ObjectKey;
 use fp_kcp::conditions::{self, Condition};
 use fp_kcp::names::{condition, group};
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, time};
+use fp_object::{Object, Value};
 use fp_runtime::{Error, Next, Reconciler};
 use serde_json::json;
 

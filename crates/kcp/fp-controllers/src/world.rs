@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Identity, Segment};
+use fp_go::time;
 use fp_informer::{Entry, Informer, ObjectKey, Query, Table, TableId};
 use fp_kcp::admission::TypeLookup;
 use fp_kcp::api::{self, ApiBindingSpec, ShardSpec, TypeRef};
@@ -11,13 +12,13 @@ use fp_kcp::directory::Paths;
 use fp_kcp::names::{self, group};
 use fp_kcp::resolver::Tiers;
 use fp_kcp::workspacetype::{self, WorkspaceType};
+use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::{Object, time};
-use fp_schema::{CUSTOM_RESOURCES, ResourceInfo, Sub};
-use fp_verbs::delete::Gone;
+use fp_schema::{ResourceInfo, Sub};
 use fp_verbs::local::{At, Preconditions};
-use fp_verbs::options::Propagation;
+use fp_verbs::request::options::Propagation;
+use fp_verbs::write::delete::Gone;
 use fp_verbs::{Directory, LocalClient, Located, Resolver};
 
 use crate::garbage::owners::Owners;
@@ -50,33 +51,33 @@ pub struct World {
 }
 
 impl World {
-    fn table(&self, group: &str, resource: &str, segment: &str) -> Arc<Table> {
-        self.informer.table(&TableId { gr: Gr::new(group, resource), segment: segment.into() })
+    fn table(&self, group: &str, resource: &str, segment: Segment) -> Arc<Table> {
+        self.informer.table(&TableId { gr: Gr::new(group, resource), segment })
     }
 
     /// A table of a built-in type.
     pub fn builtin(&self, group: &str, resource: &str) -> Arc<Table> {
-        self.table(group, resource, "")
+        self.table(group, resource, Segment::Builtin)
     }
 
     /// A table of a system CRD (`apis.kcp.io`, `core.kcp.io/logicalclusters`).
     pub fn system(&self, group: &str, resource: &str) -> Arc<Table> {
-        self.table(group, resource, CUSTOM_RESOURCES)
+        self.table(group, resource, Segment::CustomResources)
     }
 
     /// The identity of one of root's own exports, once it has one.
-    fn root_identity(&self, export: &str) -> Option<String> {
+    fn root_identity(&self, export: &str) -> Option<Identity> {
         let export = self
             .system(group::APIS, "apiexports")
             .get(&key(&ClusterName::root(), export))?
             .object();
-        export.text(&["status", "identityHash"]).filter(|i| !i.is_empty()).map(str::to_owned)
+        export.text(&["status", "identityHash"]).and_then(Identity::parse)
     }
 
     /// A table of one of root's own exports (tenancy, topology, shards): `None` before the export
     /// has its identity.
     pub fn exported(&self, export: &str, group: &str, resource: &str) -> Option<Arc<Table>> {
-        Some(self.table(group, resource, &self.root_identity(export)?))
+        Some(self.table(group, resource, Segment::Identity(self.root_identity(export)?)))
     }
 
     /// Everything a cluster serves.
@@ -87,7 +88,7 @@ impl World {
     /// The table that a resource's objects are in.
     pub fn table_of(&self, info: &ResourceInfo) -> Arc<Table> {
         let info = fp_builtin::stored_as(info).map_or(info, |stored| stored);
-        self.table(&info.gr.group, &info.gr.resource, info.segment.as_str())
+        self.table(&info.gr.group, &info.gr.resource, info.segment.clone())
     }
 
     pub fn workspaces(&self) -> Option<Arc<Table>> {

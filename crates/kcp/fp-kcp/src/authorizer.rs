@@ -11,7 +11,7 @@ use std::sync::{Arc, LazyLock};
 use async_trait::async_trait;
 use fp_auth::rbac::{Rbac, Sources};
 use fp_auth::{Attributes, Authorizer, Check, Decision, Rules, User, Verdict, effective};
-use fp_base::{ClusterName, ClusterScope};
+use fp_base::{ClusterName, ClusterScope, Segment};
 
 use crate::api::{ApiExportSpec, Phase};
 use crate::clusters::Clusters;
@@ -194,7 +194,7 @@ impl Workspaces {
         };
         // Without the export, its policy is unknown. kcp then allows everything; we only let
         // consumers read and delete what they have.
-        let Some(export) = self.exports.get(fp_schema::CUSTOM_RESOURCES, &home, &name) else {
+        let Some(export) = self.exports.get(&Segment::CustomResources, &home, &name) else {
             if matches!(asked.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
                 return Ok(());
             }
@@ -440,7 +440,7 @@ mod tests {
             "metadata": {"name": "tenancy.kcp.io", "annotations": {names::PATH: "root"}},
             "spec": {"maximalPermissionPolicy": {"local": {}}},
         });
-        world.0.exports.apply(&"customresources".into(), &export, Some(&entry(&export, object)));
+        world.0.exports.apply(&Segment::CustomResources, &export, Some(&entry(&export, object)));
         let binding = key("team", "", "b");
         let identity = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
         let object = json!({

@@ -9,7 +9,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Identity, Segment};
 use fp_informer::{Entry, ObjectKey};
 use fp_object::meta::Meta;
 use fp_verbs::{Directory, Located};
@@ -34,9 +34,9 @@ type Parents = HashMap<ClusterName, HashMap<Arc<str>, Leaf>>;
 #[derive(Default)]
 struct State {
     /// `status.identityHash` of root's `tenancy.kcp.io` export.
-    tenancy: Option<Box<str>>,
+    tenancy: Option<Segment>,
     /// Identity, then parent cluster, then name.
-    workspaces: HashMap<Box<str>, Parents>,
+    workspaces: HashMap<Segment, Parents>,
 }
 
 /// Where a Workspace leads.
@@ -61,11 +61,11 @@ impl Paths {
     }
 
     /// Takes in a Workspace of the table with this identity; `None` is a delete.
-    pub fn apply_workspace(&self, identity: &str, key: &ObjectKey, entry: Option<&Entry>) {
+    pub fn apply_workspace(&self, identity: &Segment, key: &ObjectKey, entry: Option<&Entry>) {
         let leaf = entry.and_then(|e| leaf(&e.pick(LEAF_FROM)));
         let state = &mut *self.state.write();
         if let Some(leaf) = leaf {
-            let parents = state.workspaces.entry(identity.into()).or_default();
+            let parents = state.workspaces.entry(identity.clone()).or_default();
             parents.entry(key.cluster.clone()).or_default().insert(key.name.clone(), leaf);
             return;
         }
@@ -87,12 +87,13 @@ impl Paths {
             return;
         }
         let object = entry.map(Entry::object);
-        self.state.write().tenancy =
-            object.and_then(|o| o.text(&["status", "identityHash"]).map(Into::into));
+        self.state.write().tenancy = object
+            .and_then(|o| o.text(&["status", "identityHash"]).and_then(Identity::parse))
+            .map(Segment::Identity);
     }
 
     /// The storage identity of Workspaces, once root's export has one.
-    pub fn tenancy_identity(&self) -> Option<Box<str>> {
+    pub fn tenancy_identity(&self) -> Option<Segment> {
         self.state.read().tenancy.clone()
     }
 
@@ -227,6 +228,14 @@ fn is_logical_clusters(gr: &Gr) -> bool {
 }
 
 impl Directory for Paths {
+    fn workspace_resource(&self) -> Gvr {
+        Gvr::new(names::group::TENANCY, "v1alpha1", "workspaces")
+    }
+
+    fn cluster_resource(&self) -> Gvr {
+        Gvr::new(names::group::CORE, "v1alpha1", "logicalclusters")
+    }
+
     fn locate(&self, path: &ClusterPath) -> Located {
         if let Some(name) = path.as_name() {
             return self.cluster(name);
@@ -282,7 +291,11 @@ mod tests {
         let key = key(parent, "", name);
         let metadata = json!({"name": name, "uid": format!("{name}'s")});
         let object = json!({"metadata": metadata, "spec": spec, "status": {"phase": phase}});
-        paths.apply_workspace(identity, &key, Some(&entry(&key, object)));
+        paths.apply_workspace(
+            &crate::testing::identity(identity),
+            &key,
+            Some(&entry(&key, object)),
+        );
     }
 
     fn locate(paths: &Paths, path: &str) -> String {
@@ -337,7 +350,10 @@ mod tests {
         assert_eq!(locate(&paths, "root:acme"), "unknown");
         paths.apply_export(
             &export,
-            Some(&entry(&export, json!({"status": {"identityHash": "id"}}))),
+            Some(&entry(
+                &export,
+                json!({"status": {"identityHash": crate::testing::identity("id").as_str()}}),
+            )),
         );
         workspace(&paths, "id", "c-acme", "team-a", "Initializing", json!({"cluster": "c-team"}));
         workspace(&paths, "id", "c-acme", "new", "Scheduling", json!({"cluster": "c-team"}));
@@ -387,7 +403,7 @@ mod tests {
         ] {
             assert_eq!(paths.path(&ClusterName::parse(cluster).unwrap()).as_deref(), want);
         }
-        paths.apply_workspace("id", &key("root", "", "acme"), None);
+        paths.apply_workspace(&crate::testing::identity("id"), &key("root", "", "acme"), None);
         assert_eq!(locate(&paths, "root:acme:team-a"), "unknown");
     }
 }

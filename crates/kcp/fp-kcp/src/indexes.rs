@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fp_auth::rbac::{self, Rbac};
+use fp_base::Segment;
 use fp_informer::{Change, ChangeKind, Informer, TableId};
 use fp_object::Object;
 use fp_schema::ResourceInfo;
@@ -63,7 +64,7 @@ impl Indexes {
     pub fn apply(&self, table: &TableId, change: &Change) {
         let key = &change.entry.key;
         let entry = (change.kind != ChangeKind::Deleted).then_some(&*change.entry);
-        let system = &*table.segment == fp_schema::CUSTOM_RESOURCES;
+        let system = table.segment == Segment::CustomResources;
         match (&*table.gr.group, &*table.gr.resource) {
             (group::APIEXTENSIONS, "customresourcedefinitions") => self.tiers.apply_crd(key, entry),
             (group::APIS, "apibindings") if system => self.tiers.apply_binding(key, entry),
@@ -76,7 +77,7 @@ impl Indexes {
                 self.paths.apply_workspace(&table.segment, key, entry)
             }
             (group::TENANCY, "workspacetypes") => self.types.apply(&table.segment, key, entry),
-            (group::RBAC, resource) if table.segment.is_empty() => {
+            (group::RBAC, resource) if table.segment == Segment::Builtin => {
                 if let Some(kind) = rbac::Kind::of(resource) {
                     self.rbac.apply(kind, key, entry);
                 }

@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use fp_base::ClusterName;
+use fp_base::{ClusterName, Segment};
 use fp_informer::{Entry, ObjectKey};
 use fp_object::Object;
 use fp_object::meta::Meta;
@@ -36,7 +36,7 @@ pub struct NamedIndex<T> {
     read: fn(&Object) -> T,
     /// By storage segment (an identity, or `customresources`): a tenant's own export of a group
     /// of kcp's is another kind.
-    tables: RwLock<HashMap<Arc<str>, Table<T>>>,
+    tables: RwLock<HashMap<Segment, Table<T>>>,
 }
 
 type Table<T> = HashMap<(ClusterName, Arc<str>), Arc<Named<T>>>;
@@ -47,7 +47,7 @@ impl<T> NamedIndex<T> {
     }
 
     /// Takes in an object of the table with this segment; `None` is a delete.
-    pub fn apply(&self, segment: &Arc<str>, key: &ObjectKey, entry: Option<&Entry>) {
+    pub fn apply(&self, segment: &Segment, key: &ObjectKey, entry: Option<&Entry>) {
         let at = (key.cluster.clone(), key.name.clone());
         let named = entry.map(|e| {
             let object = e.object();
@@ -70,7 +70,12 @@ impl<T> NamedIndex<T> {
         }
     }
 
-    pub fn get(&self, segment: &str, cluster: &ClusterName, name: &str) -> Option<Arc<Named<T>>> {
+    pub fn get(
+        &self,
+        segment: &Segment,
+        cluster: &ClusterName,
+        name: &str,
+    ) -> Option<Arc<Named<T>>> {
         self.tables.read().get(segment)?.get(&(cluster.clone(), name.into())).cloned()
     }
 }
@@ -78,13 +83,14 @@ impl<T> NamedIndex<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::identity;
     use crate::testing::{cluster, entry, key};
     use serde_json::json;
 
     fn put(index: &NamedIndex<i64>, segment: &str, at: &str, path: &str, generation: i64) {
         let key = key(at, "", "t");
         let object = json!({"metadata": {"name": "t", "generation": generation, "annotations": {names::PATH: path}}});
-        index.apply(&segment.into(), &key, Some(&entry(&key, object)));
+        index.apply(&identity(segment), &key, Some(&entry(&key, object)));
     }
 
     /// An object may claim any path; it is found only where it is stored.
@@ -94,12 +100,12 @@ mod tests {
         put(&index, "id", "c1", "root:a", 1);
         put(&index, "id", "c2", "root:a", 2);
         put(&index, "other", "c3", "root:a", 9);
-        let get = |at| index.get("id", &cluster(at), "t").map(|n| n.value);
+        let get = |at| index.get(&identity("id"), &cluster(at), "t").map(|n| n.value);
         assert_eq!((get("c1"), get("c2"), get("c3")), (Some(1), Some(2), None));
-        index.apply(&"id".into(), &key("c1", "", "t"), None);
+        index.apply(&identity("id"), &key("c1", "", "t"), None);
         assert_eq!((get("c1"), get("c2")), (None, Some(2)));
-        assert_eq!(index.tables.read()["id"].len(), 1);
-        index.apply(&"id".into(), &key("c2", "", "t"), None);
+        assert_eq!(index.tables.read()[&identity("id")].len(), 1);
+        index.apply(&identity("id"), &key("c2", "", "t"), None);
         assert_eq!(index.tables.read().len(), 1);
     }
 }

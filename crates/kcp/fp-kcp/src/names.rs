@@ -2,6 +2,8 @@
 //!
 //! Sources: kcp `sdk/apis/**` and the constants of its controllers and admission plugins.
 
+pub use fp_base::well_known::{BOUND_CRD, CLUSTER, PATH, VALIDATE_NAME};
+
 /// Clusters that every shard has for itself: `system:<one of these>`.
 pub mod system {
     pub const ADMIN: &str = "admin";
@@ -23,13 +25,6 @@ pub mod group {
 
 /// The name of the one LogicalCluster object of a cluster.
 pub const LOGICAL_CLUSTER: &str = "cluster";
-
-/// On every object returned: its cluster, taken from its key.
-pub use fp_object::meta::CLUSTER;
-/// On LogicalClusters and what is referred to by path: the canonical path.
-pub const PATH: &str = "kcp.io/path";
-/// The real apiVersion of an object in a partial list across clusters.
-pub const ORIGINAL_API_VERSION: &str = "kcp.io/original-api-version";
 pub const SHARD: &str = "core.kcp.io/shard";
 /// `true`: only `/openapi` and the LogicalCluster itself are served.
 pub const INACTIVE: &str = "core.kcp.io/inactive";
@@ -54,13 +49,10 @@ pub const OWNER: &str = "experimental.tenancy.kcp.io/owner";
 pub const UNSCHEDULABLE: &str = "experimental.core.kcp.io/unschedulable";
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 pub const SKIP_ENDPOINT_SLICE: &str = "apiexports.apis.kcp.io/skip-endpointslice";
-pub const BOUND_CRD: &str = "apis.kcp.io/bound-crd";
 pub const SCHEMA_CLUSTER: &str = "apis.kcp.io/schema-cluster";
 pub const SCHEMA_NAME: &str = "apis.kcp.io/schema-name";
 /// On a LogicalCluster: which binding or CRD holds which resource, as JSON.
 pub const RESOURCE_BINDINGS: &str = "internal.apis.kcp.io/resource-bindings";
-/// On a CRD: `path-segment` lets its objects have any name that is a path segment.
-pub const VALIDATE_NAME: &str = "internal.kcp.io/validate-name";
 pub const API_APPROVED: &str = "api-approved.kubernetes.io";
 /// On bootstrap objects: never updated after their creation.
 pub const CREATE_ONLY: &str = "bootstrap.kcp.io/create-only";
@@ -91,7 +83,7 @@ pub const API_BINDINGS_INITIALIZER: &str = "system:apibindings";
 pub mod groups {
     pub const MASTERS: &str = "system:masters";
     pub const AUTHENTICATED: &str = "system:authenticated";
-    pub const ADMIN: &str = "system:kcp:admin";
+    pub const ADMIN: &str = fp_base::well_known::ADMIN_GROUP;
     pub const BOOTSTRAPPER: &str = "system:kcp:tenancy:workspace-bootstrapper";
     pub const LOGICAL_CLUSTER_ADMIN: &str = "system:kcp:logical-cluster-admin";
     pub const EXTERNAL_LOGICAL_CLUSTER_ADMIN: &str = "system:kcp:external-logical-cluster-admin";
@@ -103,17 +95,8 @@ pub mod groups {
 
 /// Users that the server itself is.
 pub mod users {
-    /// Creates root's content and initializes universal workspaces.
-    pub const BOOTSTRAPPER: &str = "system:kcp:bootstrapper";
     /// The owner of `root`.
     pub const ROOT_OWNER: &str = "system:kcp-bootstrapper";
-}
-
-/// Extras of a user.
-pub mod extras {
-    pub const SCOPES: &str = "authentication.kcp.io/scopes";
-    pub const CLUSTER_NAME: &str = "authentication.kcp.io/cluster-name";
-    pub const WARRANT: &str = "authorization.kcp.io/warrant";
 }
 
 /// Condition types.

@@ -1,8 +1,9 @@
 //! Entries made from JSON, for this crate's tests.
 
-use fp_base::{ClusterName, Revision};
+use fp_base::{ClusterName, Revision, Segment};
 use fp_informer::{Entry, ObjectKey};
 use fp_object::{Object, Value};
+use sha2::{Digest, Sha256};
 
 pub fn cluster(name: &str) -> ClusterName {
     ClusterName::parse(name).unwrap()
@@ -29,4 +30,9 @@ pub fn object(value: Value) -> Object {
         Value::Object(object) => object,
         other => panic!("not an object: {other}"),
     }
+}
+
+/// Returns the segment of an export whose identity is the hash of `key`.
+pub fn identity(key: &str) -> Segment {
+    Segment::parse(&crate::hash::hex(&Sha256::digest(key))).expect("a hash is a valid identity")
 }

@@ -16,7 +16,7 @@ mod status;
 use std::sync::Arc;
 
 use fp_admission::Chain;
-use fp_base::{ClusterScope, Gr};
+use fp_base::{ClusterScope, Gr, Segment};
 use fp_informer::{Informer, TableId};
 use fp_kcp::admission::TypeLookup;
 use fp_kcp::names::group;
@@ -40,10 +40,8 @@ pub fn workspace(
     informer: &Informer,
     types: TypeLookup,
 ) -> DeriveSurface {
-    let table = TableId {
-        gr: Gr::new(group::CORE, LOGICAL_CLUSTERS),
-        segment: fp_schema::CUSTOM_RESOURCES.into(),
-    };
+    let table =
+        TableId { gr: Gr::new(group::CORE, LOGICAL_CLUSTERS), segment: Segment::CustomResources };
     let gates = Arc::new(Gates {
         authorizer: shard.authorizer.clone(),
         logical_clusters: informer.table(&table),

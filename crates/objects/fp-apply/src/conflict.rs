@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use fp_object::go;
-
 use crate::element::{Element, Path};
 use crate::managed::Manager;
 use crate::set::Set;
@@ -71,9 +69,9 @@ struct Shown<'a>(&'a Manager);
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Manager { name, applies, api_version, subresource } = self.0;
-        f.write_str(&go::quote(name))?;
+        f.write_str(&fp_go::quote(name))?;
         if !subresource.is_empty() {
-            write!(f, " with subresource {}", go::quote(subresource))?;
+            write!(f, " with subresource {}", fp_go::quote(subresource))?;
         }
         if *applies { Ok(()) } else { write!(f, " using {api_version}") }
     }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use fp_go::time;
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, go, json, time};
+use fp_object::{Object, Value, json};
 
 use crate::set::{self, Set};
 
@@ -47,7 +48,7 @@ pub enum Error {
     ApiVersion,
     #[error("missing fieldsType in managed fields entry {0}")]
     NoFieldsType(usize),
-    #[error("invalid fieldsType {} in managed fields entry {at}", go::quote(.text))]
+    #[error("invalid fieldsType {} in managed fields entry {at}", fp_go::quote(.text))]
     FieldsType { text: String, at: usize },
     #[error("error decoding versioned set: error decoding set: {0}")]
     Set(#[from] set::Error),

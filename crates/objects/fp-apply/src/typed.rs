@@ -123,7 +123,7 @@ fn keyed_element(
         }
     }
     if found.is_empty() && !keys.is_empty() {
-        let keys: Vec<String> = keys.iter().map(|key| fp_object::go::quote(key)).collect();
+        let keys: Vec<String> = keys.iter().map(|key| fp_go::quote(key)).collect();
         return Err(format!(
             "associative list with keys has an element that omits all key fields [{}] (and doesn't have default values for any key fields)",
             keys.join(" ")

@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::fmt::{self, Write};
 
-use fp_object::{Object, Value, go};
+use fp_object::{Object, Value};
 use serde_json::Number;
 
 /// Floats, then integers among them, strings, booleans, lists, maps, null.
@@ -88,7 +88,7 @@ impl fmt::Display for Shown<'_> {
             Value::Null => f.write_str("null"),
             Value::Bool(b) => write!(f, "{b}"),
             Value::Number(n) => f.write_str(&number(n)),
-            Value::String(text) => f.write_str(&go::quote(text)),
+            Value::String(text) => f.write_str(&fp_go::quote(text)),
             Value::Array(items) => {
                 f.write_char('[')?;
                 for (i, item) in items.iter().enumerate() {
@@ -106,7 +106,7 @@ impl fmt::Display for Shown<'_> {
 
 fn number(n: &Number) -> String {
     match (n.as_i64(), n.as_f64()) {
-        (None, Some(float)) => go::display_float(float),
+        (None, Some(float)) => fp_go::display_float(float),
         _ => n.to_string(),
     }
 }
@@ -159,7 +159,7 @@ impl fmt::Display for Syntax<'_> {
                 f.write_str("map[string]interface {}{")?;
                 for (i, (key, value)) in map.iter().enumerate() {
                     let comma = if i > 0 { ", " } else { "" };
-                    write!(f, "{comma}{}:{}", go::quote(key), Syntax(value))?;
+                    write!(f, "{comma}{}:{}", fp_go::quote(key), Syntax(value))?;
                 }
                 f.write_char('}')
             }

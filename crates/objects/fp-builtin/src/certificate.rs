@@ -1,8 +1,9 @@
 //! CertificateSigningRequest (`pkg/registry/certificates`). No signer is built yet, so creation is
 //! refused; stored requests may be read, approved and deleted.
 
+use fp_go::time;
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, time};
+use fp_object::{Object, Value};
 use fp_schema::{Strategy, Sub};
 
 use crate::rules;

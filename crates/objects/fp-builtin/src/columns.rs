@@ -1,8 +1,9 @@
 //! Table columns of the built-in kinds (`pkg/printers/internalversion/printers.go`). Kinds without
 //! an own printer show their name and when they were made.
 
+use fp_go::time;
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, time};
+use fp_object::{Object, Value};
 use fp_schema::Column;
 use fp_schema::resource::Cell;
 

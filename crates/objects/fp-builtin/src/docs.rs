@@ -4,13 +4,16 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use fp_object::Value;
-use fp_schema::docs::{self, Type};
-use k8s_openapi::api::{
-    admissionregistration::v1 as admission, authentication::v1 as authentication,
-    authorization::v1 as authorization, autoscaling::v1 as autoscaling,
-    certificates::v1 as certificates, coordination::v1 as coordination, core::v1 as core,
-    events::v1 as events, rbac::v1 as rbac,
-};
+use fp_schema::openapi::docs::{self, Type};
+use k8s_openapi::api::admissionregistration::v1 as admission;
+use k8s_openapi::api::authentication::v1 as authentication;
+use k8s_openapi::api::authorization::v1 as authorization;
+use k8s_openapi::api::autoscaling::v1 as autoscaling;
+use k8s_openapi::api::certificates::v1 as certificates;
+use k8s_openapi::api::coordination::v1 as coordination;
+use k8s_openapi::api::core::v1 as core;
+use k8s_openapi::api::events::v1 as events;
+use k8s_openapi::api::rbac::v1 as rbac;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use k8s_openapi::apimachinery::pkg::{runtime, version};
 use schemars::SchemaGenerator;

@@ -6,9 +6,9 @@ use std::sync::{Arc, LazyLock};
 use Scope::{Cluster, Namespaced};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use fp_base::{Gr, Gv};
+use fp_base::{Gr, Gv, Segment};
 use fp_object::proto::Message;
-use fp_schema::{Origin, ResourceInfo, Scope, Segment, Strategy, VersionInfo};
+use fp_schema::{Origin, ResourceInfo, Scope, Strategy, VersionInfo};
 use sha2::{Digest, Sha256};
 
 use crate::columns::{self, Columns};

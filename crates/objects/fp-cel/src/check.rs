@@ -10,7 +10,7 @@ mod unify;
 
 use std::sync::Arc;
 
-use fp_object::go::regexp::Patterns;
+use fp_go::regexp::Patterns;
 
 pub use self::checked::{Callee, Checked, Ref, Variable};
 use self::unify::Mapping;

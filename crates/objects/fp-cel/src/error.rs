@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use fp_object::Spent;
+use fp_go::Spent;
 
 /// An error of an evaluation; an expression may absorb the first kind (`true || 1 / 0 == 0`).
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]

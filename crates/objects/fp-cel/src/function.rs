@@ -1,6 +1,6 @@
 //! Declares CEL functions and their overloads.
 
-use fp_object::go::regexp::Patterns;
+use fp_go::regexp::Patterns;
 
 use crate::cost::{Estimate, RuntimeCost};
 use crate::error::EvalError;

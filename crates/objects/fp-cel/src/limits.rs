@@ -1,6 +1,6 @@
 //! The cost limits of an evaluation.
 
-use fp_object::go::regexp::Patterns;
+use fp_go::regexp::Patterns;
 
 /// The most that one evaluation may cost (`apiserver/pkg/apis/cel/config.go`).
 pub const COST_PER_CALL_MAX: u64 = 1_000_000;

@@ -7,7 +7,7 @@ mod set;
 
 use std::sync::Arc;
 
-use fp_object::go::regexp::Regex;
+use fp_go::regexp::Regex;
 
 pub use self::build::build;
 pub use self::set::LiteralSet;

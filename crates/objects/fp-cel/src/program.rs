@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use fp_object::go::regexp::Patterns;
+use fp_go::regexp::Patterns;
 
 use crate::check::{Checked, Ref, Variable, check};
 use crate::cost::Range;

@@ -13,9 +13,9 @@ use fp_cel::limits::Limits;
 use fp_cel::program::{Effort, Env, Error, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
+use fp_go::quantity::Quantity;
+use fp_go::quote;
 use fp_object::Value;
-use fp_object::go::quote;
-use fp_object::quantity::Quantity;
 use serde_json::json;
 
 use print::print;

@@ -1,7 +1,7 @@
 //! Validation errors that name a field, with Kubernetes' words
 //! (`apimachinery/pkg/util/validation/field/errors.go`).
 
-use crate::{Value, go, json};
+use crate::{Value, json};
 
 /// What is wrong with a field. The order and the names are Kubernetes' `ErrorType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl FieldError {
         bad: impl Into<Value>,
         supported: &[&str],
     ) -> Self {
-        let list: Vec<String> = supported.iter().map(|s| go::quote(s)).collect();
+        let list: Vec<String> = supported.iter().map(|s| fp_go::quote(s)).collect();
         let detail = if list.is_empty() {
             String::new()
         } else {
@@ -200,7 +200,7 @@ impl FieldError {
             _ if !self.shows_value() => {}
             Bad::Omit => {}
             Bad::Text(text) => out.push_str(&format!(": {text}")),
-            Bad::Value(Value::String(text)) => out.push_str(&format!(": {}", go::quote(text))),
+            Bad::Value(Value::String(text)) => out.push_str(&format!(": {}", fp_go::quote(text))),
             Bad::Value(Value::Number(number)) => {
                 out.push_str(&format!(": {}", display_number(number)))
             }
@@ -251,7 +251,7 @@ fn plural(count: usize, noun: &str) -> String {
 
 fn display_number(number: &serde_json::Number) -> String {
     match number.as_f64() {
-        Some(float) if number.is_f64() => go::display_float(float),
+        Some(float) if number.is_f64() => fp_go::display_float(float),
         _ => number.to_string(),
     }
 }

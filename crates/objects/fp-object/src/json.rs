@@ -19,7 +19,7 @@ pub use self::splice::{
     Scanned, member_slice, metadata_slice, pick, read_member, scan_meta, take_in, untyped,
     with_server_fields,
 };
-use crate::{Object, Value, go};
+use crate::{Object, Value};
 
 /// The deepest body taken. Go takes 10,000 levels; here what walks a value recurses (drop, clone,
 /// compare, encode, validate), and a thread's stack must hold all of it: [`STACK_BYTES`].
@@ -299,7 +299,7 @@ impl<'a> Parser<'a> {
                 Some(_) => {
                     return Err(self.unexpected(&format!(
                         "in literal {word} (expecting {})",
-                        go::quote_byte(expected)
+                        fp_go::quote_byte(expected)
                     )));
                 }
             }
@@ -453,7 +453,7 @@ impl<'a> Parser<'a> {
     fn unexpected(&self, context: &str) -> Error {
         match self.bytes.get(self.at) {
             Some(byte) => {
-                Error::Syntax(format!("invalid character {} {context}", go::quote_byte(*byte)))
+                Error::Syntax(format!("invalid character {} {context}", fp_go::quote_byte(*byte)))
             }
             None => end_of_input(),
         }
@@ -477,7 +477,7 @@ impl<'a> Parser<'a> {
             path.push('.');
         }
         path.push_str(key);
-        let message = format!("duplicate field {}", go::quote(&path));
+        let message = format!("duplicate field {}", fp_go::quote(&path));
         if !self.strict.contains(&message) {
             self.strict.push(message);
         }

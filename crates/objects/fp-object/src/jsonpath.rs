@@ -6,10 +6,12 @@
 mod eval;
 mod parse;
 
+use fp_go::Budget;
+
 pub use self::parse::Error;
 use self::parse::Step;
 use crate::field::{FieldError, Path};
-use crate::{Budget, Value, go, json};
+use crate::{Value, json};
 
 /// A compiled path. Compile once, evaluate often.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +42,7 @@ pub fn print(value: &Value) -> String {
         Value::String(text) => text.clone(),
         Value::Null => "<no value>".into(),
         Value::Number(number) => match number.as_f64() {
-            Some(float) if number.is_f64() => go::display_float(float),
+            Some(float) if number.is_f64() => fp_go::display_float(float),
             _ => number.to_string(),
         },
         other => json::to_go_string(other),

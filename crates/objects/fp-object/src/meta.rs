@@ -2,10 +2,6 @@
 
 use crate::{Object, Value};
 
-/// kcp's annotation that names an object's cluster. It is made from the storage key and never
-/// believed.
-pub const CLUSTER: &str = "kcp.io/cluster";
-
 /// Accessors over an [`Object`]; a missing or mistyped member reads as absent.
 pub trait Meta {
     fn text(&self, path: &[&str]) -> Option<&str>;

@@ -2,8 +2,6 @@
 //! `pkg/api/validate/content`: the one speaks of characters, the other of bytes), and generated
 //! names.
 
-use crate::go;
-
 const DNS1123_LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 const DNS1123_SUBDOMAIN: &str = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
 const LABEL_KEY: &str = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]";
@@ -221,7 +219,7 @@ pub fn field_manager_errors(
     if manager.len() > FIELD_MANAGER_MAX {
         out.push(FieldError::too_long(&path, FIELD_MANAGER_MAX));
     }
-    for (at, c) in manager.char_indices().filter(|(_, c)| !go::is_print(*c)) {
+    for (at, c) in manager.char_indices().filter(|(_, c)| !fp_go::is_print(*c)) {
         let detail = format!("invalid character U+{:04X} (at position {at})", c as u32);
         out.push(FieldError::invalid(&path, manager, detail));
     }

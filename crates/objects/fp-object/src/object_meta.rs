@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use fp_go::time;
+
 use crate::field::{Bad, ErrorType, FieldError, Path};
 use crate::meta::Meta;
 use crate::names::{self, NameFn};
-use crate::{Object, Value, go, json, time};
+use crate::{Object, Value, json};
 
 /// All annotations of an object together, in bytes.
 pub const ANNOTATIONS_MAX: usize = 256 * 1024;
@@ -66,7 +68,7 @@ pub fn validate_update(new: &Object, old: &Object, path: Path<'_>) -> Vec<FieldE
         let old_finalizers: BTreeSet<&str> = old.finalizers().into_iter().collect();
         let new_finalizers: BTreeSet<&str> = new.finalizers().into_iter().collect();
         let extra: Vec<String> =
-            new_finalizers.difference(&old_finalizers).map(|f| go::quote(f)).collect();
+            new_finalizers.difference(&old_finalizers).map(|f| fp_go::quote(f)).collect();
         if !extra.is_empty() {
             let detail = format!(
                 "no new finalizers can be added if the object is being deleted, found new finalizers []string{{{}}}",

@@ -1,10 +1,10 @@
 //! Kubernetes' `Status`: every refusal that a client sees, with the code, reason and message that
 //! client-go parses (`apimachinery/pkg/api/errors/errors.go`).
 
+use fp_go::quote;
 use serde_json::json;
 
 use crate::field::{self, FieldError};
-use crate::go::quote;
 use crate::{Object, Value};
 
 /// `metav1.StatusReason`.

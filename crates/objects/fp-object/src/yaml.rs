@@ -16,7 +16,7 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 pub use self::encode::to_string;
 pub use self::error::Error;
 use crate::json::{self, Decoded, Items};
-use crate::{Object, Value, go};
+use crate::{Object, Value};
 
 /// How many nodes anchors and aliases of one body may copy.
 const COPIED_NODES_MAX: usize = 20_000;
@@ -297,7 +297,7 @@ fn merge(
     for one in maps.into_iter().rev() {
         let Value::Object(one) = one else { continue };
         for (key, value) in one {
-            let shown = go::quote(&key);
+            let shown = fp_go::quote(&key);
             if map.insert(key, value).is_some() {
                 duplicate(duplicates, &shown, line);
             }
@@ -309,7 +309,7 @@ fn merge(
 /// A map's key as text: numbers and booleans become their JSON.
 fn key_of(value: &Value) -> Result<Key, Error> {
     let (text, shown) = match value {
-        Value::String(text) => (text.clone(), go::quote(text)),
+        Value::String(text) => (text.clone(), fp_go::quote(text)),
         Value::Bool(_) | Value::Number(_) => (json::to_string(value), json::to_string(value)),
         other => {
             return Err(Error::Value(format!(

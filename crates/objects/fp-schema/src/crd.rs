@@ -9,28 +9,26 @@
 mod approval;
 pub mod conditions;
 pub mod conversion;
-mod costs;
-mod defaults;
 mod field_path;
 mod fields;
 pub mod info;
 pub mod names;
 mod nonstructural;
-mod schema;
-mod spec;
-mod structurality;
+mod validation;
 
 use std::collections::HashSet;
 
+use fp_base::well_known::BOUND_CRD;
 pub use fp_cel::program::Effort;
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names as forms, object_meta};
 
-use self::fields::{BOUND_CRD, versions};
+use self::fields::versions;
 pub use self::info::{Error, from_crd};
-pub use self::schema::{Checked, Costs, Status, unrecognized_formats, validate_schema};
-pub use self::spec::validate_names;
+pub use self::validation::schema::{Checked, Costs, Status, unrecognized_formats, validate_schema};
+use self::validation::spec;
+pub use self::validation::spec::validate_names;
 use crate::Sub;
 use crate::structural::size;
 
@@ -103,7 +101,7 @@ pub fn warnings(crd: &Object, old: Option<&Object>) -> Vec<String> {
     };
     let mut told: HashSet<String> = old.map(of).unwrap_or_default().into_iter().collect();
     let fresh = of(crd).into_iter().filter(|format| told.insert(format.clone()));
-    fresh.map(|format| format!("unrecognized format {}", fp_object::go::quote(&format))).collect()
+    fresh.map(|format| format!("unrecognized format {}", fp_go::quote(&format))).collect()
 }
 
 fn stored_versions(crd: &Object) -> Vec<&str> {

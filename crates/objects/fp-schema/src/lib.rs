@@ -5,7 +5,6 @@
 
 pub mod canceled;
 pub mod crd;
-pub mod docs;
 pub mod merge;
 pub mod openapi;
 pub mod resource;
@@ -14,6 +13,5 @@ pub mod table;
 
 pub use crd::from_crd;
 pub use resource::{
-    CUSTOM_RESOURCES, Column, Convert, Origin, ResourceInfo, Scale, Scope, Segment, Strategy, Sub,
-    VersionInfo,
+    Column, Convert, Origin, ResourceInfo, Scale, Scope, Strategy, Sub, VersionInfo,
 };

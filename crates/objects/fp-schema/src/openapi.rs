@@ -1,9 +1,10 @@
 //! OpenAPI v3: one document per group-version of a cluster, as kubectl reads it to validate, apply
 //! and explain (`kube-openapi/pkg/builder3`, `apiextensions/pkg/controller/openapi/builder`).
 //!
-//! A CRD's descriptions are kept; Kubernetes' own come from a dependency ([`crate::docs`]), and
+//! A CRD's descriptions are kept; Kubernetes' own come from a dependency ([`crate::openapi::docs`]), and
 //! what it does not have is left out.
 
+pub mod docs;
 mod listing;
 mod names;
 mod paths;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fp_base::{Gr, Gv, Gvk, Identity};
+use fp_base::{Gr, Gv, Gvk, Segment};
 use fp_object::field::FieldError;
 use fp_object::{Object, Value};
 use sha2::Digest;
@@ -14,30 +14,6 @@ use crate::structural::Structural;
 pub enum Scope {
     Cluster,
     Namespaced,
-}
-
-/// The storage key's segment after the resource.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Segment {
-    /// None: built-in types.
-    Builtin,
-    /// `customresources`: system CRDs and a workspace's own CRDs.
-    CustomResources,
-    /// The export's identity: bound CRDs.
-    Identity(Identity),
-}
-
-/// [`Segment::CustomResources`] in a storage key.
-pub const CUSTOM_RESOURCES: &str = "customresources";
-
-impl Segment {
-    pub fn as_str(&self) -> &str {
-        match self {
-            Self::Builtin => "",
-            Self::CustomResources => CUSTOM_RESOURCES,
-            Self::Identity(identity) => identity.as_str(),
-        }
-    }
 }
 
 /// Where the resource comes from.

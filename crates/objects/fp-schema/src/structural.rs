@@ -4,34 +4,31 @@
 //! Invariants: a tree is at most [`MAX_DEPTH`] deep and holds at most [`MAX_NODES`] nodes, so that
 //! every recursion over it is bounded; a rule of the schema is enforced, never skipped.
 
-mod choices;
+pub(crate) mod cel;
 mod compile;
-pub(crate) mod correlate;
-mod declare;
 pub(crate) mod defaults;
 pub(crate) mod embedded;
-pub(crate) mod expressions;
-pub(crate) mod format;
-mod lists;
 pub(crate) mod node;
 pub(crate) mod prune;
-mod rules;
 mod shape;
 pub(crate) mod types;
-mod validate;
+pub(crate) mod validate;
 mod value;
 
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use fp_cel::program::Effort;
+use fp_go::Budget;
 use fp_object::field::{FieldError, Path};
-use fp_object::{Budget, Object, Value};
+use fp_object::{Object, Value};
 
+use self::cel::rules;
 pub use self::compile::Error;
 pub(crate) use self::compile::{UNSUPPORTED, each_child, is_set, size};
-use self::correlate::Before;
 use self::node::Node;
 pub use self::node::{MAX_DEPTH, MAX_NODES};
+use self::validate::correlate::Before;
+use self::validate::lists;
 pub(crate) use self::validate::validate_at as value_errors;
 use crate::canceled;
 

@@ -1,13 +1,15 @@
 //! Objects as a `Table` (`meta.k8s.io/v1`): what `kubectl get` prints
 //! (`registry/customresource/tableconvertor/tableconvertor.go`).
 
+use fp_go::{Budget, time};
 use fp_object::jsonpath::{self, JsonPath};
 use fp_object::meta::Meta;
-use fp_object::{Budget, Object, Value, time};
+use fp_object::{Object, Value};
 use serde_json::json;
 
+use crate::openapi::docs;
 use crate::resource::Cell;
-use crate::{Column, VersionInfo, docs};
+use crate::{Column, VersionInfo};
 
 /// A moment, for the age of things.
 pub type Now = ::time::OffsetDateTime;
@@ -200,7 +202,8 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::{Origin, Segment, from_crd};
+    use crate::{Origin, from_crd};
+    use fp_base::Segment;
 
     const OPTIONS: Options =
         Options { include: Include::Metadata, columns: true, api_version: "meta.k8s.io/v1" };

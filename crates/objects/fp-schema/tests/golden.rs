@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use fp_base::{Gr, Gv};
+use fp_base::{Gr, Gv, Segment};
 use fp_object::{Object, Value};
 use fp_schema::openapi::document;
 use fp_schema::resource::Source;
-use fp_schema::{Origin, ResourceInfo, Scope, Segment, Strategy, VersionInfo, from_crd};
+use fp_schema::{Origin, ResourceInfo, Scope, Strategy, VersionInfo, from_crd};
 
 fn folder() -> Option<PathBuf> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/golden");

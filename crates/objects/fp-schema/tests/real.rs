@@ -5,9 +5,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
+use fp_base::Segment;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, patch, yaml};
-use fp_schema::{Origin, ResourceInfo, Segment, crd};
+use fp_schema::{Origin, ResourceInfo, crd};
 
 fn folder() -> Option<PathBuf> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/real");

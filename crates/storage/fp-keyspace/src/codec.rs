@@ -5,12 +5,13 @@ use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
-use fp_base::{Gr, Revision};
+use fp_base::well_known::CLUSTER;
+use fp_base::{Gr, Revision, Segment};
 use fp_builtin::core_v1::event;
 use fp_builtin::crd;
-use fp_object::json::Scanned;
-use fp_object::meta::{CLUSTER, Meta};
-use fp_object::{Object, json, proto};
+use fp_object::json::{self, Scanned};
+use fp_object::meta::Meta;
+use fp_object::{Object, proto};
 use fp_schema::ResourceInfo;
 
 use crate::{Draft, Error, Layout, Parts, Served, stored_gr};
@@ -62,7 +63,7 @@ impl Layout {
         if value.starts_with(ENCRYPTED) {
             return Err(Error::Encrypted);
         }
-        if parts.segment.is_empty() {
+        if parts.segment == Segment::Builtin {
             let builtin = self.builtin(parts.group, parts.resource);
             let (revision, cluster) = (revision.to_string(), parts.cluster.as_str());
             let own = proto::meta::server_fields(&revision, (CLUSTER, cluster));
@@ -81,8 +82,7 @@ impl Layout {
     /// The built-in resource whose form the objects of `info` are stored in.
     fn stored_as(&self, info: &ResourceInfo) -> Option<&Arc<ResourceInfo>> {
         let gr = stored_gr(info);
-        self.builtin(&gr.group, &gr.resource)
-            .filter(|_| info.segment == fp_schema::Segment::Builtin)
+        self.builtin(&gr.group, &gr.resource).filter(|_| info.segment == Segment::Builtin)
     }
 }
 

@@ -5,8 +5,8 @@
 //! object of a bound API. The resource decides, never the look of a component: group-resources
 //! that are built in have no identity segment.
 
-use fp_base::{ClusterName, ClusterScope, Identity};
-use fp_schema::{CUSTOM_RESOURCES, ResourceInfo};
+use fp_base::{ClusterName, ClusterScope, Identity, Segment};
+use fp_schema::ResourceInfo;
 use fp_store::Key;
 
 use crate::{Error, Layout, Spot, stored_gr};
@@ -20,8 +20,7 @@ pub struct Parts<'a> {
     /// The group as Kubernetes writes it: empty for core.
     pub group: &'a str,
     pub resource: &'a str,
-    /// Empty, `customresources`, or an identity.
-    pub segment: &'a str,
+    pub segment: Segment,
     pub cluster: ClusterName,
     /// Empty for cluster-scoped objects.
     pub namespace: &'a str,
@@ -51,7 +50,8 @@ impl Layout {
     pub fn join(&self, parts: &Parts<'_>) -> Key {
         let group = if parts.group.is_empty() { CORE } else { parts.group };
         let cluster = parts.cluster.as_str();
-        let all = [group, parts.resource, parts.segment, cluster, parts.namespace, parts.name];
+        let all =
+            [group, parts.resource, parts.segment.as_str(), cluster, parts.namespace, parts.name];
         let mut key = self.prefix.to_string();
         for part in all.iter().filter(|part| !part.is_empty()) {
             key.push('/');
@@ -93,13 +93,12 @@ impl Layout {
         let mut all = rest.split('/');
         let (group, resource, third) = (all.next()?, all.next()?, all.next()?);
         let group = if group == CORE { "" } else { group };
-        let (segment, cluster) = if third == CUSTOM_RESOURCES {
-            (third, all.next()?)
+        let (segment, cluster) = if third == Segment::CustomResources.as_str() {
+            (Segment::CustomResources, all.next()?)
         } else if self.builtin(group, resource).is_some() {
-            ("", third)
+            (Segment::Builtin, third)
         } else {
-            Identity::parse(third)?;
-            (third, all.next()?)
+            (Segment::Identity(Identity::parse(third)?), all.next()?)
         };
         let cluster = ClusterName::parse(cluster).ok()?;
         let (namespace, name) = match (all.next()?, all.next(), all.next()) {

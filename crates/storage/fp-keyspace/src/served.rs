@@ -1,6 +1,7 @@
 //! A stored body on its way to readers.
 
 use bytes::Bytes;
+use fp_base::well_known::CLUSTER;
 use fp_base::{ClusterName, Revision};
 use fp_object::json::{self, Scanned};
 
@@ -29,7 +30,7 @@ impl Served {
         cluster: &ClusterName,
         revision: Revision,
     ) -> Result<Self, Error> {
-        let taken = json::take_in(json, &revision.to_string(), cluster.as_str());
+        let taken = json::take_in(json, &revision.to_string(), (CLUSTER, cluster.as_str()));
         let (json, scanned) = taken.map_err(Error::Json)?;
         Ok(Self::new(json, scanned))
     }
@@ -63,5 +64,6 @@ impl Draft {
 
 /// A served body at another revision.
 pub fn respin(json: &[u8], cluster: &ClusterName, revision: Revision) -> Result<Vec<u8>, Error> {
-    json::with_server_fields(json, &revision.to_string(), cluster.as_str()).map_err(Error::Json)
+    json::with_server_fields(json, &revision.to_string(), (CLUSTER, cluster.as_str()))
+        .map_err(Error::Json)
 }

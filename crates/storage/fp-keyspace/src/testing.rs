@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use fp_base::{Gr, Identity};
-use fp_schema::{CUSTOM_RESOURCES, Origin, ResourceInfo, Scope, Segment, VersionInfo, resource};
+use fp_base::{Gr, Segment};
+use fp_schema::{Origin, ResourceInfo, Scope, VersionInfo, resource};
 
 /// A built-in resource without a descriptor.
 pub fn builtin(group: &str, resource: &str, namespaced: bool) -> ResourceInfo {
@@ -12,10 +12,7 @@ pub fn builtin(group: &str, resource: &str, namespaced: bool) -> ResourceInfo {
 
 /// A custom resource under `segment`.
 pub fn custom(group: &str, resource: &str, namespaced: bool, segment: &str) -> ResourceInfo {
-    let segment = match segment {
-        CUSTOM_RESOURCES => Segment::CustomResources,
-        identity => Segment::Identity(Identity::parse(identity).expect("an identity")),
-    };
+    let segment = Segment::parse(segment).expect("a valid segment");
     let origin = Origin::System { name: format!("{resource}.{group}").into() };
     info(group, resource, namespaced, segment, origin)
 }

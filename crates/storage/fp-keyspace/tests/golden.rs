@@ -5,7 +5,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use fp_base::Revision;
+use fp_base::{Revision, Segment};
 use fp_builtin::crd;
 use fp_keyspace::{Layout, PREFIX, Spot};
 use fp_object::meta::Meta;
@@ -28,7 +28,7 @@ fn every_key_splits() {
     for key in keys.lines() {
         let parts = layout.split(key).unwrap_or_else(|| panic!("{key} does not split"));
         let Some(info) = fp_builtin::resource(parts.group, parts.resource) else {
-            assert!(!parts.segment.is_empty(), "{key} is of an unknown built-in");
+            assert!(parts.segment != Segment::Builtin, "{key} is of an unknown built-in");
             continue;
         };
         let spot = Spot { cluster: &parts.cluster, namespace: parts.namespace, name: parts.name };

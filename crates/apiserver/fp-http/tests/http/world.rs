@@ -9,13 +9,13 @@ use expect_test::Expect;
 use fp_auth::authenticate::{Chain, HashedTokens, hash_token};
 use fp_auth::union::{AllowGroups, AllowPaths, Union};
 use fp_auth::{Attributes, Authenticator, Authorizer, Rules, User, Verdict};
-use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Segment};
 use fp_http::{Config, Health, Mounts, OpenId, Server};
 use fp_informer::Informer;
 use fp_keyspace::Layout;
 use fp_net::{ClientCert, Peer};
 use fp_registry::StoreBackend;
-use fp_schema::{Origin, ResourceInfo, Segment};
+use fp_schema::{Origin, ResourceInfo};
 use fp_store::MemoryStore;
 use fp_verbs::{Directory, Located, Resolved, Resolver, Surface};
 use http::{HeaderMap, Request};
@@ -29,6 +29,14 @@ struct Paths {
 }
 
 impl Directory for Paths {
+    fn workspace_resource(&self) -> Gvr {
+        Gvr::new("tenancy.kcp.io", "v1alpha1", "workspaces")
+    }
+
+    fn cluster_resource(&self) -> Gvr {
+        Gvr::new("core.kcp.io", "v1alpha1", "logicalclusters")
+    }
+
     fn locate(&self, path: &ClusterPath) -> Located {
         let cluster = |name: &str| Located::Cluster {
             name: ClusterName::parse(name).unwrap(),

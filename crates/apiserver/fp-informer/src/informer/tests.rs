@@ -8,7 +8,7 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use expect_test::{Expect, expect};
-use fp_base::{ClusterName, ClusterScope, Gr};
+use fp_base::{ClusterName, ClusterScope, Gr, Segment};
 
 use super::*;
 use crate::{Cursor, Query};
@@ -43,7 +43,7 @@ impl Run {
     }
 
     fn table(&self, name: &str) -> Arc<Table> {
-        self.informer.table(&TableId { gr: Gr::new("", name), segment: Arc::default() })
+        self.informer.table(&TableId { gr: Gr::new("", name), segment: Segment::Builtin })
     }
 
     fn say(&self, text: &str) {

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use fp_base::{ClusterName, ClusterScope, Gr, Identity, Revision};
+use fp_base::{ClusterName, ClusterScope, Gr, Identity, Revision, Segment};
 use fp_informer::{Entry, Informer, ObjectKey};
 use fp_keyspace::{Layout, PREFIX};
 use fp_object::{Object, json};
-use fp_schema::{Origin, ResourceInfo, Scope, Segment, VersionInfo, resource};
+use fp_schema::{Origin, ResourceInfo, Scope, VersionInfo, resource};
 use fp_store::{Life, MemoryStore, Op, Outcome, Store, Txn};
 use fp_store_sql::SqliteStore;
 use tokio::task::JoinHandle;

@@ -1,8 +1,9 @@
 //! ConversionReview: what is asked, what may come back.
 
-use fp_object::field::Path;
-use fp_object::meta::{CLUSTER, Meta};
-use fp_object::{Object, Value, field, go, json as text, object_meta};
+use fp_base::well_known::CLUSTER;
+use fp_object::field::{self, Path};
+use fp_object::meta::Meta;
+use fp_object::{Object, Value, json as text, object_meta};
 use serde_json::json;
 
 const GROUP: &str = "apiextensions.k8s.io";
@@ -43,7 +44,7 @@ impl Review<'_> {
             }
             let uid = response.and_then(|r| r.text(&["uid"])).unwrap_or("");
             if response.is_some() && uid != self.uid {
-                let (asked, is) = (go::quote(&self.uid), go::quote(uid));
+                let (asked, is) = (fp_go::quote(&self.uid), fp_go::quote(uid));
                 return Err(format!("expected response.uid={asked}, got {is}"));
             }
         }
@@ -113,7 +114,7 @@ fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
         None => return Err("missing metadata in converted object".to_owned()),
         Some(Value::Object(metadata)) => metadata,
         Some(other) => {
-            let kind = go::type_of(other);
+            let kind = fp_go::type_of(other);
             return Err(format!("invalid metadata of type {kind} in converted object"));
         }
     };
@@ -126,12 +127,12 @@ fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
             }
             Some(Value::Object(pairs)) => pairs,
             Some(other) => {
-                let kind = go::type_of(other);
+                let kind = fp_go::type_of(other);
                 return Err(format!("invalid metadata.{name} of type {kind} in converted object"));
             }
         };
         if let Some((key, value)) = pairs.iter().find(|(_, value)| !value.is_string()) {
-            let kind = go::type_of(value);
+            let kind = fp_go::type_of(value);
             return Err(format!(
                 "metadata.{name}[{key}] must be a string, but is {kind} in converted object"
             ));
@@ -184,7 +185,7 @@ fn refusal(code: u16, body: &[u8]) -> String {
         429 => "the server has received too many requests and has asked us to try again later".to_owned(),
         503 => "the server is currently unable to handle the request".to_owned(),
         504 => "the server was unable to return a response in the time allotted, but may still be processing the request".to_owned(),
-        500.. => format!("an error on the server ({}) has prevented the request from succeeding", go::quote(shown.trim())),
+        500.. => format!("an error on the server ({}) has prevented the request from succeeding", fp_go::quote(shown.trim())),
         _ => format!("the server responded with the status code {code} but did not return more information"),
     }
 }

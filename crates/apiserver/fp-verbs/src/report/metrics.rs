@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use fp_auth::Attributes;
 use fp_base::Gr;
+use fp_base::well_known::DOMAIN;
 use fp_schema::ResourceInfo;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, register_histogram_vec, register_int_counter_vec};
@@ -126,7 +127,8 @@ fn has_series(asked: &Attributes<'_>, resolved: Option<&ResourceInfo>) -> bool {
     if info.is_some_and(ResourceInfo::is_builtin) {
         return true;
     }
-    let named = if asked.group.ends_with(".kcp.io") { &NAMED_OF_KCP } else { &NAMED_OF_TENANTS };
+    let is_kcp = asked.group.strip_suffix(DOMAIN).is_some_and(|rest| rest.ends_with('.'));
+    let named = if is_kcp { &NAMED_OF_KCP } else { &NAMED_OF_TENANTS };
     let mut named = named.lock();
     if named.iter().any(|(gr, version)| is_asked(gr) && **version == *asked.version) {
         return true;

@@ -6,15 +6,16 @@ use std::sync::LazyLock;
 use fp_apply::scale::{API_VERSION, Paths};
 use fp_apply::updater::Kind;
 use fp_apply::{ConvertError, Element, FieldManager, Managed, managed};
+use fp_go::time;
+use fp_object::Object;
 use fp_object::status::Status;
-use fp_object::{Object, time};
 use fp_schema::Scale;
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use crate::fields::refused;
-use crate::replicas::keys;
 use crate::target::Target;
+use crate::write::fields::refused;
+use crate::write::replicas::keys;
 
 /// `autoscaling/v1` Scale.
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {

@@ -5,8 +5,8 @@ use fp_base::{ClusterName, ClusterScope, Gvr};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::Sub;
-use fp_verbs::delete::Gone;
 use fp_verbs::local::{At, Preconditions};
+use fp_verbs::write::delete::Gone;
 use serde_json::json;
 
 use crate::server::Server;

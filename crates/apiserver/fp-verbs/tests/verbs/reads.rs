@@ -1,7 +1,7 @@
 //! get and list.
 
 use expect_test::expect;
-use fp_verbs::list::List;
+use fp_verbs::read::list::List;
 use fp_verbs::response::Response;
 
 use crate::server::{Server, show};

@@ -9,20 +9,21 @@ use bytes::Bytes;
 use fp_admission::{Attributes as Write, Chain, Operation, Plugin};
 use fp_auth::{Attributes, Authorizer, PolicyRule, Rules, User, Verdict};
 use fp_base::url::{self, ClusterRef, Route};
-use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr};
+use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Segment};
 use fp_object::meta::Meta;
 use fp_object::status::{About, Status};
 use fp_object::{Object, Value};
 use fp_registry::store::StoreBackend;
-use fp_schema::{Origin, ResourceInfo, Segment, crd};
-use fp_verbs::RequestContext;
-use fp_verbs::list::List;
-use fp_verbs::memory::Memory;
+use fp_schema::{Origin, ResourceInfo, crd};
+use fp_verbs::limits::memory::Memory;
 use fp_verbs::outbound::Outbound;
+use fp_verbs::read::list::List;
 use fp_verbs::request::{Action, Media, Method, Request};
 use fp_verbs::response::{Response, WatchAnswer};
 use fp_verbs::view::{Content, View, WatchEvent};
-use fp_verbs::{Directory, LocalClient, Located, Resolved, Resolver, Surface, serve};
+use fp_verbs::{
+    Directory, LocalClient, Located, RequestContext, Resolved, Resolver, Surface, serve,
+};
 use futures_util::FutureExt;
 
 pub const LAMPS: &str = include_str!("lamps.json");
@@ -53,6 +54,14 @@ pub struct Answer {
 }
 
 impl Directory for Here {
+    fn workspace_resource(&self) -> Gvr {
+        Gvr::new("tenancy.kcp.io", "v1alpha1", "workspaces")
+    }
+
+    fn cluster_resource(&self) -> Gvr {
+        Gvr::new("core.kcp.io", "v1alpha1", "logicalclusters")
+    }
+
     fn locate(&self, path: &ClusterPath) -> Located {
         match path.as_name() {
             Some(name) => Located::Cluster { name, inactive: false },

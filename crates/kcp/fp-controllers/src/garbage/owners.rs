@@ -233,6 +233,7 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+    use fp_base::Segment;
     use fp_base::{Gr, Revision};
     use fp_informer::Entry;
     use serde_json::{Value, json};
@@ -254,7 +255,7 @@ mod tests {
     #[test]
     fn who_is_woken() {
         let owners = Owners::default();
-        let table = TableId { gr: Gr::new("", "configmaps"), segment: "".into() };
+        let table = TableId { gr: Gr::new("", "configmaps"), segment: Segment::Builtin };
         let apply = |kind, name: &str, metadata: Value| -> String {
             let mut woken: Vec<String> = owners
                 .apply(&table, &change(kind, name, metadata))

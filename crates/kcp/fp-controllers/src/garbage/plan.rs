@@ -7,7 +7,7 @@ use fp_informer::Entry;
 use fp_object::meta::Meta;
 use fp_object::object_meta::owners;
 use fp_object::{Object, Value};
-use fp_verbs::options::Propagation;
+use fp_verbs::request::options::Propagation;
 use memchr::memmem::Finder;
 
 /// Keeps an owner until its dependents have been let go.

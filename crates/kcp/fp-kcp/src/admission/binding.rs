@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
-use fp_base::ClusterName;
+use fp_base::{ClusterName, Segment};
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
@@ -22,7 +22,7 @@ impl ApiBinding {
     fn export_cluster(&self, binding: &ClusterName, export: &BindingExport) -> Option<ClusterName> {
         let cluster = self.0.export_cluster(binding, &export.path)?;
         if !["", "root"].contains(&export.path.as_str()) {
-            self.0.exports.get(fp_schema::CUSTOM_RESOURCES, &cluster, &export.name)?;
+            self.0.exports.get(&Segment::CustomResources, &cluster, &export.name)?;
         }
         Some(cluster)
     }

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
-use fp_base::ClusterName;
+use fp_base::{ClusterName, Segment};
 use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
@@ -64,7 +64,7 @@ impl Plugin for ApiExportEndpointSlice {
             Some(cluster) => {
                 // As in kcp, an export that is named by its path must exist.
                 let exists =
-                    || self.0.exports.get(fp_schema::CUSTOM_RESOURCES, &cluster, name).is_some();
+                    || self.0.exports.get(&Segment::CustomResources, &cluster, name).is_some();
                 (matches!(path, "" | "root") || exists())
                     && self.0.may_bind(attributes.user, &cluster, name).await
             }

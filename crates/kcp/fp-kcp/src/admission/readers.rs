@@ -7,7 +7,7 @@ use fp_auth::rbac::Rbac;
 use fp_auth::{Authorizer, User};
 use fp_base::{ClusterName, ClusterScope};
 use fp_object::meta::Meta;
-use fp_verbs::pool::Pool;
+use fp_verbs::limits::pool::Pool;
 
 use super::counts::ObjectCounts;
 use crate::api::ApiExportSpec;

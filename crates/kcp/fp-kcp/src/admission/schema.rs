@@ -10,7 +10,7 @@ use fp_object::Object;
 use fp_object::field::{Bad, ErrorType, FieldError};
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_verbs::pool::Pool;
+use fp_verbs::limits::pool::Pool;
 
 use super::errors::forbidden;
 use crate::bound;

@@ -4,9 +4,9 @@ use fp_admission::namespace::Namespace;
 use fp_admission::{Attributes, Chain, Operation};
 use fp_auth::union::{AllowGroups, Union};
 use fp_auth::{AUTHENTICATED, User};
-use fp_base::{Gr, Identity};
+use fp_base::{Gr, Identity, Segment};
 use fp_informer::{Change, ChangeKind, TableId};
-use fp_schema::{Origin, ResourceInfo, Segment, Sub};
+use fp_schema::{Origin, ResourceInfo, Sub};
 use serde_json::{Value, json};
 
 use super::counts::SizeLimits;
@@ -125,7 +125,8 @@ impl World {
         };
         let text = |path: &str| object["metadata"][path].as_str().unwrap_or("").to_owned();
         let key = key(at, &text("namespace"), &text("name"));
-        let table = TableId { gr: Gr::new(&group, &resource), segment: segment.into() };
+        let table =
+            TableId { gr: Gr::new(&group, &resource), segment: Segment::parse(segment).unwrap() };
         let entry = Arc::new(entry(&key, object));
         let change = Change { kind: ChangeKind::Added, entry, old: None };
         self.indexes.objects.apply(&table.gr, &change);

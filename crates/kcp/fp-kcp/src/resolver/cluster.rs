@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use fp_base::ClusterName;
-use fp_schema::Segment;
+use fp_base::{ClusterName, Segment};
 use fp_verbs::Resolved;
 
 use super::local::Local;

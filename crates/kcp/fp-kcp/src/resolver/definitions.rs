@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use fp_base::Identity;
+use fp_base::{Identity, Segment};
 use fp_informer::Entry;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, json};
 use fp_schema::crd::from_crd;
-use fp_schema::{Convert, ResourceInfo, Segment, resource};
+use fp_schema::{Convert, ResourceInfo, resource};
 use sha2::{Digest, Sha256};
 
 use crate::names::{self, group};

@@ -2,12 +2,14 @@
 
 use std::collections::HashSet;
 
+use fp_base::Segment;
+use fp_object::Value;
+use fp_schema::Origin as From;
+use serde_json::json;
+
 use super::*;
 use crate::names;
 use crate::testing::{cluster, entry, key};
-use fp_object::Value;
-use fp_schema::{Origin as From, Segment};
-use serde_json::json;
 
 const IDENTITY: &str = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
 const OTHER: &str = "c0529ba43e2aaab247eba53d0e26cc0a26216e49c1e2df59dd5bce5a64d52087";

@@ -5,10 +5,10 @@ use std::collections::{BTreeSet, HashSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use fp_base::{ClusterName, Gr, Identity};
+use fp_base::{ClusterName, Gr, Identity, Segment};
 use fp_informer::Entry;
 use fp_object::json;
-use fp_schema::{ResourceInfo, Segment};
+use fp_schema::ResourceInfo;
 use fp_verbs::Resolved;
 use parking_lot::RwLock;
 

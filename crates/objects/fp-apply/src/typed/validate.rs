@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fp_object::{Object, Value, go};
+use fp_object::{Object, Value};
 use fp_schema::merge::{List, ListKind, Map, Scalar, Schema, TypeId};
 
 use super::{Form, Forms, Invalid, item_element, root};
@@ -88,7 +88,7 @@ fn scalar_error(scalar: Scalar, value: &Value) -> Option<String> {
     let is_scalar = matches!(value, Value::Bool(_) | Value::Number(_) | Value::String(_));
     match scalar {
         Scalar::Numeric if !value.is_number() => {
-            Some(format!("expected numeric (int or float), got {}", go::type_of(value)))
+            Some(format!("expected numeric (int or float), got {}", fp_go::type_of(value)))
         }
         Scalar::String if !value.is_string() => {
             let shown = Syntax(value);

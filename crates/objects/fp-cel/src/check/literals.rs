@@ -1,7 +1,7 @@
 //! What can be told of literals before anything is evaluated (`cel/validator.go`).
 
-use fp_object::duration;
-use fp_object::go::regexp::{Patterns, TOO_LARGE};
+use fp_go::duration;
+use fp_go::regexp::{Patterns, TOO_LARGE};
 
 use super::checked::Checked;
 use super::formats;

@@ -1,11 +1,11 @@
 //! `format.dns1123Label().validate(..)`: named formats of text (`library/format.go`).
 
-use fp_object::go::url::parse_request_uri;
+use fp_go::strfmt::{is_base64, is_date, is_date_time, is_uuid};
+use fp_go::url::parse_request_uri;
 use fp_object::names::{
     is_label_value, is_qualified_name, name_is_dns_label, name_is_dns_subdomain,
     name_is_dns1035_label,
 };
-use fp_object::strfmt::{is_base64, is_date, is_date_time, is_uuid};
 
 use super::arguments::{LibraryType, of, text, texts};
 use super::charge::{nominal, regex_cost};

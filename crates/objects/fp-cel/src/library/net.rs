@@ -3,8 +3,8 @@
 
 use std::net::IpAddr;
 
-use fp_object::go::netip::{Prefix, parse_addr, parse_prefix};
-use fp_object::go::quote;
+use fp_go::netip::{Prefix, parse_addr, parse_prefix};
+use fp_go::quote;
 
 use super::arguments::{LibraryType, of, text};
 use super::charge::{nominal, walk, walk_twice};

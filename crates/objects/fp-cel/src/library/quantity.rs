@@ -1,6 +1,6 @@
 //! `quantity(..)`: amounts with units (`library/quantity.go`).
 
-use fp_object::quantity::Quantity;
+use fp_go::quantity::Quantity;
 
 use super::arguments::{LibraryType, int, of, text};
 use super::charge::{nominal, walk};
@@ -73,7 +73,7 @@ pub fn functions() -> Vec<Function> {
     ]
 }
 
-type Combine = fn(&Quantity, &Quantity) -> Result<Quantity, fp_object::quantity::Error>;
+type Combine = fn(&Quantity, &Quantity) -> Result<Quantity, fp_go::quantity::Error>;
 
 fn combine<'a>(args: &[Val<'a>], combine: Combine) -> Result<Val<'a>, EvalError> {
     let left: &Quantity = of(args, 0)?;

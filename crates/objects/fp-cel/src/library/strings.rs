@@ -4,7 +4,7 @@ mod format;
 mod number;
 mod position;
 
-use fp_object::go::display_float;
+use fp_go::display_float;
 
 pub use self::format::{Clause, Piece, walk as walk_format};
 use super::arguments::{TEXT, check_size, int, list, text, texts};

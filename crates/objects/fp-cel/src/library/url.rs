@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fp_object::go::url::{Url, parse_request_uri, parse_url};
+use fp_go::url::{Url, parse_request_uri, parse_url};
 
 use super::arguments::{LibraryType, lossy, of, text};
 use super::charge::{nominal, walk_same_size};

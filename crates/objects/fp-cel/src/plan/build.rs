@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fp_object::go::regexp::Patterns;
+use fp_go::regexp::Patterns;
 
 use super::{Attr, Base, By, Call, Fold, Growth, Init, LiteralSet, Plan, Qualifier, Step};
 use crate::check::{Callee, Checked, Ref};

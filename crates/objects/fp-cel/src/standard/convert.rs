@@ -1,6 +1,6 @@
 //! Conversions between types.
 
-use fp_object::duration;
+use fp_go::duration;
 
 use super::cost;
 use super::signatures::{a, unknown_to};

@@ -92,7 +92,7 @@ fn offset_secs(zone: &str, at: Timestamp) -> Result<i32> {
     };
     let number = |text: &str| {
         text.parse::<i32>().ok().filter(|n| n.abs() <= 24 * 60).ok_or_else(|| {
-            let shown = fp_object::go::quote(text);
+            let shown = fp_go::quote(text);
             EvalError::new(format!("strconv.Atoi: parsing {shown}: invalid syntax"))
         })
     };

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE;
-use fp_object::{Value, go};
+use fp_object::Value;
 
 use super::{List, Map, Val, time};
 use crate::decl::{Decl, Kind, ListKind};
@@ -110,6 +110,6 @@ fn invalid(expected: &str, got: Option<&Value>) -> EvalError {
     let Some(got) = got else {
         return EvalError::new(format!("invalid data, expected {expected}"));
     };
-    let name = go::type_of(got);
+    let name = fp_go::type_of(got);
     EvalError::new(format!("invalid data, expected {expected}, got {name}"))
 }

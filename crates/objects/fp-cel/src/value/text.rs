@@ -1,10 +1,9 @@
 //! Values as Go prints them.
 
-use fp_object::go::display_float;
-
-use super::{Map, Val};
+use fp_go::display_float;
 
 pub use super::time::{format_duration, format_timestamp};
+use super::{Map, Val};
 
 impl Val<'_> {
     /// As `%v` prints it, of scalars; of others the kind.

@@ -1,7 +1,7 @@
 //! Durations and timestamps from text and to text, as Go's package `time` has them.
 
-use fp_object::duration;
-use fp_object::time::Layout;
+use fp_go::duration;
+use fp_go::time::Layout;
 use time::OffsetDateTime;
 
 use super::Timestamp;
@@ -76,7 +76,7 @@ pub fn parse_date(text: &str) -> Option<Timestamp> {
 }
 
 fn parse_layout(text: &str, layout: Layout) -> Option<Timestamp> {
-    let at = fp_object::time::parse_layout(layout, text).ok()?;
+    let at = fp_go::time::parse_layout(layout, text).ok()?;
     let offset_secs = at.offset().whole_seconds();
     Some(Timestamp { secs: at.unix_timestamp(), nanos: at.nanosecond(), offset_secs })
 }

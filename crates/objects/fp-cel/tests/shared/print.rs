@@ -2,7 +2,7 @@
 
 use fp_cel::Val;
 use fp_cel::value::{format_double, format_duration, format_timestamp};
-use fp_object::go::quote;
+use fp_go::quote;
 
 /// What a value of a library shows of itself.
 pub type Opaque = fn(&Val<'_>) -> Option<String>;

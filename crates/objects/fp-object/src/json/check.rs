@@ -206,7 +206,7 @@ mod tests {
             "1",
             "",
         ] {
-            let checked = take_in(body.as_bytes(), "1", "c");
+            let checked = take_in(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
             let decoded = decode_stored(body.as_bytes());
             assert_eq!(checked.is_ok(), decoded.is_ok(), "{body}: {checked:?} {decoded:?}");
         }
@@ -214,9 +214,9 @@ mod tests {
         for n in [MAX_DEPTH - 1, MAX_DEPTH] {
             let body = deep(n);
             let decoded = decode_stored(body.as_bytes());
-            let checked = take_in(body.as_bytes(), "1", "c");
+            let checked = take_in(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
             assert_eq!(checked.is_ok(), decoded.is_ok(), "{n} levels");
         }
-        assert!(take_in(b"{\"a\":\"\xff\"}", "1", "c").is_err());
+        assert!(take_in(b"{\"a\":\"\xff\"}", "1", ("kcp.io/cluster", "c")).is_err());
     }
 }

@@ -7,8 +7,6 @@ use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
 
-use crate::go;
-
 /// Compact JSON for the wire.
 pub fn to_vec(value: &impl Serialize) -> Vec<u8> {
     write(value, false)
@@ -88,7 +86,7 @@ struct GoFormatter {
 
 impl Formatter for GoFormatter {
     fn write_f64<W: ?Sized + io::Write>(&mut self, writer: &mut W, value: f64) -> io::Result<()> {
-        writer.write_all(go::json_float(value).as_bytes())
+        writer.write_all(fp_go::json_float(value).as_bytes())
     }
 
     fn write_string_fragment<W: ?Sized + io::Write>(

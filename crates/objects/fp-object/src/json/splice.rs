@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::check::{Member, Outline};
 use super::{Error, MAX_DEPTH, Parser, decode_stored, decode_value, to_go_vec, write_go_text};
-use crate::meta::{CLUSTER, Meta};
+use crate::meta::Meta;
 use crate::{Object, Value};
 
 /// What is asked of a stored object often.
@@ -177,17 +177,17 @@ fn pick_from(json: &[u8], open: usize, wanted: &[&[&str]], into: &mut Object) ->
     }
 }
 
-/// The object with `metadata.resourceVersion` and the annotation `kcp.io/cluster` set: what a
-/// stored body lacks or must not be trusted for. All else is copied as it stands; white space at
-/// the end goes.
+/// Returns `json` with its `metadata.resourceVersion` and one annotation set. Everything else is
+/// copied unchanged, except for trailing whitespace. The annotation key must not need escaping.
 pub fn with_server_fields(
     json: &[u8],
     resource_version: &str,
-    cluster: &str,
+    annotation: (&'static str, &str),
 ) -> Result<Vec<u8>, Error> {
     let json = json.trim_ascii_end();
-    let spliced = outline(json).and_then(|found| spliced(json, &found, resource_version, cluster));
-    spliced.map_or_else(|| set_in_object(json, resource_version, cluster), Ok)
+    let spliced =
+        outline(json).and_then(|found| spliced(json, &found, resource_version, annotation));
+    spliced.map_or_else(|| set_in_object(json, resource_version, annotation), Ok)
 }
 
 fn outline(json: &[u8]) -> Option<Outline> {
@@ -204,26 +204,30 @@ fn outline(json: &[u8]) -> Option<Outline> {
 pub fn take_in(
     json: &[u8],
     resource_version: &str,
-    cluster: &str,
+    annotation: (&'static str, &str),
 ) -> Result<(Vec<u8>, Scanned), Error> {
     let json = json.trim_ascii();
     if json.first() == Some(&b'{')
         && let Some(found) = Parser::new(json, usize::MAX)?.outline(MAX_DEPTH)?
         && is_plain(json, &found.metadata)
         && is_plain(json, &found.annotations)
-        && let Some(out) = spliced(json, &found, resource_version, cluster)
+        && let Some(out) = spliced(json, &found, resource_version, annotation)
     {
         return Ok((out, Scanned::read(json, &found.metadata)?));
     }
-    let out = set_in_object(json, resource_version, cluster)?;
+    let out = set_in_object(json, resource_version, annotation)?;
     let scanned = scan_meta(&out)?;
     Ok((out, scanned))
 }
 
-fn set_in_object(json: &[u8], resource_version: &str, cluster: &str) -> Result<Vec<u8>, Error> {
+fn set_in_object(
+    json: &[u8],
+    resource_version: &str,
+    annotation: (&'static str, &str),
+) -> Result<Vec<u8>, Error> {
     let mut object = decode_stored(json)?;
     object.set_meta("resourceVersion", resource_version);
-    object.set_annotation(CLUSTER, cluster);
+    object.set_annotation(annotation.0, annotation.1);
     Ok(to_go_vec(&object))
 }
 
@@ -238,7 +242,7 @@ fn spliced(
     json: &[u8],
     Outline { metadata_at, metadata, annotations }: &Outline,
     resource_version: &str,
-    cluster: &str,
+    (key, value): (&'static str, &str),
 ) -> Option<Vec<u8>> {
     if metadata.is_empty() {
         return None;
@@ -246,16 +250,16 @@ fn spliced(
     let mut values = Vec::with_capacity(64);
     write_go_text(resource_version, &mut values);
     let version_end = values.len();
-    write_go_text(cluster, &mut values);
-    let (version, cluster) = values.split_at(version_end);
+    write_go_text(value, &mut values);
+    let (version, value) = values.split_at(version_end);
     let annotation;
     let annotations_edit = match find(json, metadata, "annotations") {
         Some(member) if json[member.value.start] == b'{' => {
             let start = member.value.start;
-            set(json, start, annotations, CLUSTER, [b"", cluster, b""])
+            set(json, start, annotations, key, [b"", value, b""])
         }
         _ => {
-            annotation = [b"{\"", CLUSTER.as_bytes(), b"\":", cluster].concat();
+            annotation = [b"{\"", key.as_bytes(), b"\":", value].concat();
             set(json, *metadata_at, metadata, "annotations", [b"", &annotation, b"}"])
         }
     };
@@ -451,6 +455,8 @@ mod tests {
     use super::*;
     use crate::json::decode;
 
+    const CLUSTER: &str = "kcp.io/cluster";
+
     #[test]
     fn picks_members() {
         let wanted: &[&[&str]] = &[&["metadata", "name"], &["metadata", "labels"], &["spec"]];
@@ -474,7 +480,7 @@ mod tests {
     }
 
     fn check(json: &str, want: &str) {
-        let out = with_server_fields(json.as_bytes(), "7", "c1")
+        let out = with_server_fields(json.as_bytes(), "7", (CLUSTER, "c1"))
             .map(|b| String::from_utf8(b).expect("UTF-8"));
         assert_eq!(out.unwrap_or_else(|e| e.to_string()), want, "{json}");
     }
@@ -583,7 +589,7 @@ mod tests {
             let mut object = Object::new();
             object.insert("metadata".into(), metadata);
             object.insert("spec".into(), rest);
-            let spliced = with_server_fields(&to_go_vec(&object), "12", "root").expect("an object");
+            let spliced = with_server_fields(&to_go_vec(&object), "12", (CLUSTER, "root")).expect("an object");
             object.set_meta("resourceVersion", "12");
             object.set_annotation(CLUSTER, "root");
             prop_assert_eq!(String::from_utf8(spliced).expect("UTF-8"), super::super::to_go_string(&object));

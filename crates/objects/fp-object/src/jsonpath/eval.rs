@@ -2,8 +2,10 @@
 
 use std::cmp::Ordering;
 
+use fp_go::Budget;
+
 use super::parse::{Comparison, Filter, Slice, Step};
-use crate::{Budget, Value};
+use crate::Value;
 
 /// How many values one step may yield: `..` twice can name each value many times over.
 const RESULTS_MAX: usize = 10_000;

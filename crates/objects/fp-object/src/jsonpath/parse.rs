@@ -1,6 +1,6 @@
 //! Text to steps.
 
-use crate::{Value, go};
+use crate::Value;
 
 /// How deep filters and unions may stand within each other.
 const NESTING_MAX: usize = 8;
@@ -114,7 +114,10 @@ fn quoted<'a>(text: &'a str, quote: char, out: &mut Vec<Step>) -> Result<&'a str
                 Some('r') => value.push('\r'),
                 Some(c @ ('\\' | '"' | '\'')) => value.push(c),
                 _ => {
-                    return Err(format!("unquote string {} error invalid syntax", go::quote(text)));
+                    return Err(format!(
+                        "unquote string {} error invalid syntax",
+                        fp_go::quote(text)
+                    ));
                 }
             },
             _ if c == quote => {

@@ -2,8 +2,10 @@
 //! `replace` also adds a member, `copy` and `test` take an absent member for null, indices may be
 //! negative, an absent `value` is null, and what stands before a path's first slash is ignored.
 
+use fp_go::Budget;
+
 use super::{COPIED_BYTES_MAX, Error, OPERATIONS_MAX, Patched};
-use crate::{Budget, Object, Value, go, json};
+use crate::{Object, Value, json};
 
 /// Applies a JSON patch, all of it or nothing.
 pub fn json_patch(object: Object, body: &[u8]) -> Result<Patched, Error> {
@@ -82,9 +84,9 @@ impl Operation {
         let (op, path, from) = (text("op")?, text("path")?, text("from")?);
         let value = members.remove("value").unwrap_or(Value::Null);
         strict.extend(
-            members
-                .keys()
-                .map(|k| format!("json patch unknown field {}", go::quote(&format!("[{at}].{k}")))),
+            members.keys().map(|k| {
+                format!("json patch unknown field {}", fp_go::quote(&format!("[{at}].{k}")))
+            }),
         );
         Ok(Self { op: op.unwrap_or_else(|| "unknown".into()), path, from, value })
     }
@@ -276,7 +278,7 @@ fn item<'a>(list: &'a mut Value, key: &str) -> Result<&'a mut Value, String> {
 }
 
 fn parse_index(key: &str) -> Result<i64, String> {
-    key.parse().map_err(|_| format!("strconv.Atoi: parsing {}: invalid syntax", go::quote(key)))
+    key.parse().map_err(|_| format!("strconv.Atoi: parsing {}: invalid syntax", fp_go::quote(key)))
 }
 
 fn in_bounds(index: i64, len: usize) -> Result<usize, String> {

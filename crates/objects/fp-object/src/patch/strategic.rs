@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Error, Patched, decode_object};
 use crate::proto::{Field, Kind, Label, Message};
-use crate::{Object, Value, go, json};
+use crate::{Object, Value, json};
 
 const DIRECTIVE: &str = "$patch";
 const RETAIN_KEYS: &str = "$retainKeys";
@@ -105,7 +105,7 @@ impl<'a> Schema<'a> {
             malformed(format!(
                 "unable to find api field in struct {} for the json field {}",
                 message.name,
-                go::quote(key)
+                fp_go::quote(key)
             ))
         })?;
         let has = |strategy: &str| field.patch_strategy.split(',').any(|s| s == strategy);

@@ -6,13 +6,12 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::ops::Range;
 
+use fp_go::quantity::Quantity;
+
 use super::layout::{Layout, Member};
-use super::scalar;
 use super::wire::{Raw, Reader};
-use super::{DEPTH_MAX, Error, Kind, Label, Message};
-use crate::json;
-use crate::quantity::Quantity;
-use crate::{Object, Value};
+use super::{DEPTH_MAX, Error, Kind, Label, Message, scalar};
+use crate::{Object, Value, json};
 
 /// The JSON of a request's body may take this much text: a few bytes on the wire may be a message of
 /// many fields.

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 
 use super::{Field, Kind, Message};
-use crate::{Object, Value, go};
+use crate::{Object, Value};
 
 /// The object in the order of its Go type. It must stand as [`super::conform`] leaves it: members
 /// that the message does not know are not printed.
@@ -134,6 +134,6 @@ impl Formatter for GoFormatter {
         writer: &mut W,
         value: f64,
     ) -> std::io::Result<()> {
-        writer.write_all(go::json_float(value).as_bytes())
+        writer.write_all(fp_go::json_float(value).as_bytes())
     }
 }

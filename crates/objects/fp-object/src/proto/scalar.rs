@@ -4,11 +4,11 @@
 use ::time::OffsetDateTime;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use fp_go::quantity::Quantity;
+use fp_go::time::{self, Layout};
 
 use super::{Error, Field, Kind, Label, Message};
-use crate::quantity::Quantity;
-use crate::time::Layout;
-use crate::{Value, json, time};
+use crate::{Value, json};
 
 /// Where a value stands: the struct that holds it and the path from the object's root.
 #[derive(Clone, Copy)]

@@ -9,7 +9,7 @@ use super::{Error, parse};
 use crate::field::{FieldError, Path};
 use crate::meta::Meta;
 use crate::object_meta::validate_labels;
-use crate::{Object, Value, go, names};
+use crate::{Object, Value, names};
 
 /// All requirements, and'ed. The default selects everything.
 #[derive(Clone, Debug, Default)]
@@ -72,7 +72,7 @@ impl LabelSelector {
                 other => {
                     return Err(Error(format!(
                         "{} is not a valid label selector operator",
-                        go::quote(other)
+                        fp_go::quote(other)
                     )));
                 }
             };

@@ -145,7 +145,7 @@ impl Writer {
 /// Text of several lines that a literal block holds as it is.
 fn is_literal(text: &str) -> bool {
     let is_safe =
-        |c: char| c == '\n' || c == '\t' || (' '..='~').contains(&c) || crate::go::is_print(c);
+        |c: char| c == '\n' || c == '\t' || (' '..='~').contains(&c) || fp_go::is_print(c);
     text.contains('\n')
         && !text.starts_with([' ', '\t', '\n'])
         && !text.trim_matches('\n').is_empty()

@@ -6,7 +6,7 @@ use granit_parser::Tag;
 use serde_json::Number;
 
 use super::error::Error;
-use crate::{Value, go};
+use crate::Value;
 
 /// The value of a scalar. Only plain ones without a tag are looked into; a tag must fit.
 pub(super) fn scalar(text: &str, is_plain: bool, tag: Option<&Tag>) -> Result<Value, Error> {
@@ -122,7 +122,7 @@ fn is_float(text: &str) -> bool {
 /// A float, or the integer that Go's JSON writes for it. One out of range is no number at all.
 fn float(text: &str) -> Option<Value> {
     let float: f64 = text.parse().ok().filter(|f: &f64| f.is_finite())?;
-    match go::json_float(float).parse::<i64>() {
+    match fp_go::json_float(float).parse::<i64>() {
         Ok(int) => Some(int.into()),
         Err(_) => Number::from_f64(float).map(Value::Number),
     }

@@ -1,9 +1,9 @@
 //! Groups of the Kubernetes community: their CRDs say who approved them
 //! (apiextensions `pkg/apihelpers/helpers.go`, `controller/apiapproval`).
 
+use fp_object::Object;
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
-use fp_object::{Object, go};
 
 use super::conditions::Condition;
 
@@ -50,7 +50,7 @@ fn reason(crd: &Object, state: State) -> String {
         State::Invalid => {
             format!("{needs} with either a URL or a reason starting with \"unapproved\", {SEE}")
         }
-        State::Bypassed => format!("not approved: {}", go::quote(annotation(crd))),
+        State::Bypassed => format!("not approved: {}", fp_go::quote(annotation(crd))),
         State::Approved => format!("approved in {}", annotation(crd)),
     }
 }

@@ -4,7 +4,8 @@ use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Weak};
 
-use fp_base::Gr;
+use fp_base::well_known::VALIDATE_NAME;
+use fp_base::{Gr, Segment};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use parking_lot::Mutex;
@@ -12,10 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::resource::{Cell, Source};
 use crate::structural::Structural;
-use crate::{Column, Convert, Origin, ResourceInfo, Scale, Scope, Segment, VersionInfo};
-
-/// kcp: objects' names need only be path segments.
-pub const VALIDATE_NAME: &str = "internal.kcp.io/validate-name";
+use crate::{Column, Convert, Origin, ResourceInfo, Scale, Scope, VersionInfo};
 
 /// The order of Kubernetes' discovery, and without the verbs that a deleted CRD refuses.
 const VERBS: [&str; 8] =
@@ -169,7 +167,7 @@ fn columns(version: &Value) -> Vec<Column> {
             name: "Age".into(),
             kind: "date".into(),
             format: String::new(),
-            description: crate::docs::metadata("creationTimestamp").into(),
+            description: crate::openapi::docs::metadata("creationTimestamp").into(),
             priority: 0,
             cell: Cell::JsonPath(".metadata.creationTimestamp".into()),
         }];

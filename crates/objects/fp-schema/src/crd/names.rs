@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use fp_object::meta::Meta;
-use fp_object::{Object, Value, field, go};
+use fp_object::{Object, Value, field};
 
 use super::conditions::{Condition, is_true, remove_condition, set_condition};
 
@@ -75,7 +75,7 @@ pub struct Names {
 pub fn decide(crd: &Object, taken: &Taken) -> Names {
     let none = Taken::default();
     // Bound CRDs of different exports may share names; the workspaces that bind them may not.
-    let bound = crd.annotation(super::fields::BOUND_CRD).is_some();
+    let bound = crd.annotation(fp_base::well_known::BOUND_CRD).is_some();
     let taken = if bound { &none } else { taken };
     let empty = Object::new();
     let asked = crd.at(&["spec", "names"]).and_then(Value::as_object).unwrap_or(&empty);
@@ -168,7 +168,7 @@ fn short_names(
 }
 
 fn in_use(name: &str) -> String {
-    format!("{} is already in use", go::quote(name))
+    format!("{} is already in use", fp_go::quote(name))
 }
 
 fn keep(names: &mut Object, key: &str, value: Option<Value>) {

@@ -4,14 +4,14 @@
 //! Deliberately absent: the condition's reason StructuralError, for schemas that cannot even be
 //! read.
 
+use fp_go::regexp::Patterns;
 use fp_object::field::{self, FieldError, Path};
-use fp_object::go::regexp::Patterns;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 
 use super::conditions::Condition;
 use super::fields::versions;
-use super::structurality;
+use super::validation::structurality;
 
 /// The condition `NonStructuralSchema`; `None`: all is as it should be.
 pub fn condition(crd: &Object) -> Option<Condition> {

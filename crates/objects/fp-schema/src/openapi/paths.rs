@@ -4,9 +4,10 @@ use fp_base::Gv;
 use fp_object::{Object, Value};
 use serde_json::json;
 
+use super::docs;
 use super::names::{META_V1, component_name, path_of, reference};
 use crate::resource::Source;
-use crate::{ResourceInfo, VersionInfo, docs};
+use crate::{ResourceInfo, VersionInfo};
 
 const STATUS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.Status";
 const SCALE: &str = "io.k8s.api.autoscaling.v1.Scale";

@@ -3,8 +3,9 @@
 use fp_object::{Object, Value};
 use serde_json::json;
 
+use super::docs;
 use super::names::{component_name, meta_v1, reference};
-use crate::{ResourceInfo, VersionInfo, docs};
+use crate::{ResourceInfo, VersionInfo};
 
 const SELECTABLE: &str = "x-kubernetes-selectable-fields";
 

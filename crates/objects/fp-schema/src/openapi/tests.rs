@@ -1,9 +1,10 @@
 //! Documents of a small CRD, in full where that is short.
 
 use expect_test::expect;
+use fp_base::Segment;
 
-use super::*;
-use crate::{Origin, Segment, docs, from_crd};
+use super::{docs, *};
+use crate::{Origin, from_crd};
 
 fn lamps() -> ResourceInfo {
     let crd = json!({"spec": {

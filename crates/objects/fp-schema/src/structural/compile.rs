@@ -5,13 +5,13 @@ use fp_cel::program::Effort;
 use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value};
 
-use super::choices::Choices;
-use super::expressions;
-use super::format::Format;
+use super::cel::expressions;
 use super::node::{
     Additional, Bound, Checks, ListType, MAX_DEPTH, MAX_NODES, Node, Pattern, Rule, RuleSet,
 };
 use super::types::Types;
+use super::validate::choices::Choices;
+use super::validate::format::Format;
 use crate::canceled;
 
 /// Constructs of JSON schema that have no place in a structural schema

@@ -1,10 +1,10 @@
 //! `apiVersion`, `kind` and `metadata` at the root and in embedded resources: decoded as
 //! Kubernetes' `ObjectMeta` would be, and validated where embedded (`apiserver/schema/objectmeta`).
 
+use fp_go::time::{self, Layout};
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
-use fp_object::time::{self, Layout};
-use fp_object::{Object, Value, go, names, object_meta};
+use fp_object::{Object, Value, names, object_meta};
 
 use super::node::Node;
 
@@ -274,7 +274,7 @@ fn json_type(value: &Value) -> &'static str {
 }
 
 fn go_type(value: &Value) -> &'static str {
-    if value.is_null() { "nil" } else { go::type_of(value) }
+    if value.is_null() { "nil" } else { fp_go::type_of(value) }
 }
 
 /// Validates embedded resources below the root; the root's own metadata is not looked at.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use fp_cel::{Decl, Program};
+use fp_go::regexp::Regex;
 use fp_object::Value;
-use fp_object::go::regexp::Regex;
 
-use super::choices::Choices;
-use super::format::Format;
 use super::types::Types;
+use super::validate::choices::Choices;
+use super::validate::format::Format;
 
 /// The index of `oldSelf` among the variables of a rule, of which `self` is the first.
 const OLD_SELF: usize = 1;

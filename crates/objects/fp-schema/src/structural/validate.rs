@@ -8,17 +8,21 @@
 //! On update what is wrong with a value that is as it was is passed over: a schema that has become
 //! stricter binds changes only (apiextensions `validation/ratcheting.go`).
 
+pub(crate) mod choices;
+pub(crate) mod correlate;
+pub(crate) mod format;
+pub(crate) mod lists;
 mod number;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use fp_go::{Budget, quote};
 use fp_object::field::{Bad, ErrorType, FieldError, Path};
-use fp_object::go::quote;
-use fp_object::{Budget, Object, Value};
+use fp_object::{Object, Value};
 
-use super::choices::Choices;
-use super::correlate::{Before, Items};
+use self::choices::Choices;
+use self::correlate::{Before, Items};
 use super::node::{Additional, Checks, Node};
 use super::types::Types;
 pub use super::value::same;

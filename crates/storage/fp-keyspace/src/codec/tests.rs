@@ -6,7 +6,6 @@ use fp_object::json;
 use fp_schema::ResourceInfo;
 
 use crate::testing::custom;
-use fp_schema::CUSTOM_RESOURCES;
 
 use crate::{Layout, PREFIX, Spot};
 
@@ -98,7 +97,7 @@ fn builtins_are_protobuf() {
 #[test]
 fn custom_resources_are_json() {
     check(
-        &custom("example.dev", "shirts", true, CUSTOM_RESOURCES),
+        &custom("example.dev", "shirts", true, "customresources"),
         r#"{"apiVersion":"example.dev/v1","kind":"Shirt","metadata":{"name":"n1","annotations":{"kcp.io/cluster":"forged","z":"1"},"selfLink":"/x"},"spec":{"size":"<L>","n":1.0}}"#,
         expect![[r#"
             {\"apiVersion\":\"example.dev/v1\",\"kind\":\"Shirt\",\"metadata\":{\"annotations\":{\"z\":\"1\"},\"name\":\"n1\"},\"spec\":{\"n\":1,\"size\":\"\\u003cL\\u003e\"}}\n
@@ -109,7 +108,7 @@ fn custom_resources_are_json() {
 
 #[test]
 fn the_cluster_is_the_keys() {
-    let shirts = custom("example.dev", "shirts", true, CUSTOM_RESOURCES);
+    let shirts = custom("example.dev", "shirts", true, "customresources");
     check_stored(
         &shirts,
         br#"{"kind":"Shirt","metadata":{"annotations":{"kcp.io/cluster":"other"},"deletionTimestamp":"2026-01-01T00:00:00Z","labels":{"a":"1"},"resourceVersion":"5"}}"#,
@@ -121,7 +120,7 @@ fn the_cluster_is_the_keys() {
 
 #[test]
 fn refuses_what_it_cannot_read() {
-    let shirts = custom("example.dev", "shirts", true, CUSTOM_RESOURCES);
+    let shirts = custom("example.dev", "shirts", true, "customresources");
     let encrypted = b"k8s:enc:aescbc:v1:key1:\x01\x02";
     check_stored(
         &shirts,

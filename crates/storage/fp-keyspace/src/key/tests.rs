@@ -21,10 +21,15 @@ fn check(keys: &str, expect: Expect) {
         };
         out += &format!(
             "group={} resource={} segment={:.15} cluster={} namespace={} name={}\n",
-            parts.group, parts.resource, parts.segment, parts.cluster, parts.namespace, parts.name
+            parts.group,
+            parts.resource,
+            parts.segment.as_str(),
+            parts.cluster,
+            parts.namespace,
+            parts.name
         );
         let namespaced = !parts.namespace.is_empty();
-        let info = match parts.segment {
+        let info = match parts.segment.as_str() {
             "" => builtin(parts.group, parts.resource, namespaced),
             segment => custom(parts.group, parts.resource, namespaced, segment),
         };

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-use fp_object::go::quote;
+use fp_go::quote;
 
 /// A version; equal and ordered without its build metadata.
 #[derive(Clone, Debug)]

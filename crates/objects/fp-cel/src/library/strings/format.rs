@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use fp_object::go::{quote, quote_bytes};
+use fp_go::{quote, quote_bytes};
 
 use super::super::arguments::check_size;
 use super::number::{WIDTH_MAX, fixed, scientific};

@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
+use fp_base::Segment;
 use fp_object::proto::wire::{Raw, Reader};
 
-use super::super::tests::masked;
 use super::*;
-use crate::{Origin, Segment, from_crd};
+use crate::openapi::tests::masked;
+use crate::{Origin, from_crd};
 
 fn info(schema: Value) -> ResourceInfo {
     let crd = json!({"spec": {

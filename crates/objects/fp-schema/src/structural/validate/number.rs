@@ -1,8 +1,8 @@
 //! The checks of numbers: bounds, multiples, and the range of their type and format.
 
+use fp_go::display_float;
 use fp_object::Value;
 use fp_object::field::{Bad, ErrorType, Path};
-use fp_object::go::display_float;
 
 use super::{Found, Raw, shown};
 use crate::structural::node::{Bound, Node};

@@ -1,0 +1,230 @@
+//! Slows down busy flows while quiet ones are active, so that a quiet request finds an idle thread.
+//!
+//! Every flow and every user has a budget of thread time, a token bucket kept as a single
+//! timestamp. A unit of work is a request's handler or one frame of a streamed response. It reserves
+//! the time it expects to take, sleeps until the budget covers that, and pays the difference later.
+//!
+//! Invariant: a request only sleeps between units. Within one it can hold a store connection or a
+//! lock that other tenants need.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU64};
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::time::Sleep;
+
+use super::metrics;
+use crate::report::usage::Meter;
+
+/// A duration, or a time since [`EPOCH`].
+type Nanos = i64;
+
+const MILLI: Nanos = 1_000_000;
+/// An unused budget accumulates for this long.
+const BURST: Nanos = 200 * MILLI;
+/// How long after its last request a quiet account counts as active.
+const QUIET_FOR: Nanos = 2_000 * MILLI;
+/// The work that goes with a poll but is not measured: TLS, HTTP framing, the store's threads.
+const POLL_OVERHEAD: Nanos = 15_000;
+/// The most that one poll is charged. Polls are timed by the clock, and the machine may have stalled.
+const POLL_MAX: Nanos = 50 * MILLI;
+/// The longest delay, so that cancelled requests cannot pile up debt.
+const DELAY_MAX: Nanos = 4_000 * MILLI;
+
+static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// What all flows, or all users, have in common.
+pub(super) struct Rate {
+    /// How many cores each account may keep busy.
+    cores: f64,
+    /// The quiet account that made the latest request, and until when it counts as active.
+    quiet_key: AtomicU64,
+    quiet_until: AtomicI64,
+}
+
+pub(super) struct Budget {
+    key: u64,
+    rate: Arc<Rate>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// When the budget will have covered all units so far.
+    spent_until: Nanos,
+    /// A moving average of the cost of a unit.
+    mean_cost: Nanos,
+}
+
+/// Measures the units of one request, and delays them if they exceed a budget.
+pub struct Pacer {
+    meter: Meter,
+    /// Those of the flow and the user.
+    budgets: Option<[Arc<Budget>; 2]>,
+    /// What the current unit has reserved so far.
+    reserved: [Option<Nanos>; 2],
+    /// The time that the current unit has taken.
+    used: Nanos,
+    delay: Option<Pin<Box<Sleep>>>,
+}
+
+impl Pacer {
+    /// A pacer that only measures.
+    pub fn unlimited(meter: Meter) -> Self {
+        Self { meter, budgets: None, reserved: [None; 2], used: 0, delay: None }
+    }
+
+    pub(super) fn limit(&mut self, budgets: [Arc<Budget>; 2]) {
+        self.budgets = Some(budgets);
+    }
+
+    /// If the flow or the user is quiet, busy ones are paced for a while.
+    pub(super) fn note_request(&self, at: Instant) {
+        self.budgets.iter().flatten().for_each(|budget| budget.note_request(since_epoch(at)));
+    }
+
+    /// Waits until the budgets cover the next unit of work.
+    pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        loop {
+            if let Some(delay) = &mut self.delay {
+                ready!(delay.as_mut().poll(cx));
+            }
+            self.delay = self.reserve().map(|delay| Box::pin(tokio::time::sleep(delay)));
+            if self.delay.is_none() {
+                return Poll::Ready(());
+            }
+        }
+    }
+
+    /// Runs one unit of work and charges its time.
+    pub async fn measure<T>(&mut self, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+        poll_fn(|cx| self.poll_measured(|| work.as_mut().poll(cx))).await
+    }
+
+    /// Charges the time of one poll. The unit ends when the poll is ready.
+    pub fn poll_measured<T>(&mut self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
+        let began = Instant::now();
+        let polled = poll();
+        self.used +=
+            (self.meter.add_since(began).as_nanos() as Nanos).min(POLL_MAX) + POLL_OVERHEAD;
+        // A watch whose selector matches nothing works without ever finishing a frame.
+        if polled.is_ready() || self.used > POLL_MAX {
+            self.settle(polled.is_pending());
+        }
+        polled
+    }
+
+    fn settle(&mut self, continues: bool) {
+        let used = std::mem::take(&mut self.used);
+        for (budget, reserved) in self.budgets.iter().flatten().zip(&mut self.reserved) {
+            budget.settle(std::mem::replace(reserved, continues.then_some(0)).unwrap_or(0), used);
+        }
+    }
+
+    /// Reserves from the budgets in turn, until one asks for a delay. The flow's comes first, so its
+    /// backlog does not hold up the user's other flows.
+    fn reserve(&mut self) -> Option<Duration> {
+        let budgets = self.budgets.iter().flatten().zip(&mut self.reserved);
+        for (budget, reserved) in budgets.filter(|(_, reserved)| reserved.is_none()) {
+            let (cost, delay) = budget.reserve(since_epoch(Instant::now()));
+            *reserved = Some(cost);
+            if delay > 0 {
+                let delay = Duration::from_nanos(delay.unsigned_abs());
+                metrics::PACED.inc_by(delay.as_secs_f64());
+                return Some(delay);
+            }
+        }
+        None
+    }
+}
+
+impl Drop for Pacer {
+    /// A cancelled request pays for what it has done.
+    fn drop(&mut self) {
+        if self.used > 0 {
+            self.settle(false);
+        }
+    }
+}
+
+impl Rate {
+    pub(super) fn new(cores: f64) -> Arc<Self> {
+        Arc::new(Self { cores, quiet_key: AtomicU64::new(0), quiet_until: AtomicI64::new(0) })
+    }
+}
+
+impl Budget {
+    pub(super) fn new(key: u64, rate: Arc<Rate>) -> Arc<Self> {
+        Arc::new(Self { key, rate, state: Mutex::new(State { spent_until: -BURST, mean_cost: 0 }) })
+    }
+
+    /// Whether a request still uses the budget, or it has not filled up again.
+    pub(super) fn is_in_use(self: &Arc<Self>) -> bool {
+        Arc::strong_count(self) > 1
+            || self.state.lock().spent_until > since_epoch(Instant::now()) - BURST
+    }
+
+    fn note_request(&self, now: Nanos) {
+        if self.state.lock().spent_until < now - BURST / 2 {
+            self.rate.quiet_key.store(self.key, Relaxed);
+            self.rate.quiet_until.store(now + QUIET_FOR, Relaxed);
+        }
+    }
+
+    /// Returns the cost that was reserved for a unit, and how long the unit must wait.
+    fn reserve(&self, now: Nanos) -> (Nanos, Nanos) {
+        let rate = &self.rate;
+        let is_contended =
+            now < rate.quiet_until.load(Relaxed) && rate.quiet_key.load(Relaxed) != self.key;
+        let state = &mut *self.state.lock();
+        let start =
+            state.spent_until.clamp(now - BURST, if is_contended { now + DELAY_MAX } else { now });
+        state.spent_until = start + state.mean_cost;
+        (state.mean_cost, start - now)
+    }
+
+    fn settle(&self, reserved: Nanos, took: Nanos) {
+        let cost = (took as f64 / self.rate.cores) as Nanos;
+        let state = &mut *self.state.lock();
+        state.spent_until += cost - reserved;
+        state.mean_cost += (cost - state.mean_cost) / 32;
+    }
+}
+
+fn since_epoch(at: Instant) -> Nanos {
+    at.saturating_duration_since(*EPOCH).as_nanos() as Nanos
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Runs units of 1 ms for ten seconds with a budget of a quarter of a core. Returns the
+    /// percentage of the time that they got.
+    fn share(has_quiet_neighbour: bool) -> i64 {
+        let rate = Rate::new(0.25);
+        let (busy, quiet) = (Budget::new(1, rate.clone()), Budget::new(2, rate));
+        let (mut now, mut n_units) = (0, 0);
+        while now < 10_000 * MILLI {
+            busy.note_request(now);
+            if has_quiet_neighbour && n_units % 100 == 0 {
+                quiet.note_request(now);
+                assert!(quiet.reserve(now).1 <= 0, "the quiet flow was delayed");
+            }
+            let (reserved, delay) = busy.reserve(now);
+            busy.settle(reserved, MILLI);
+            now += delay.max(0) + MILLI;
+            n_units += 1;
+        }
+        n_units / 100
+    }
+
+    #[test]
+    fn a_busy_flow_is_only_slowed_down_for_a_quiet_one() {
+        assert_eq!((share(false), share(true)), (100, 25));
+    }
+}
