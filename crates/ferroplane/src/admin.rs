@@ -83,7 +83,9 @@ impl Accounts {
             let uid = record.map(|r| r.uid.clone()).unwrap_or_else(|| Uuid::new_v4().to_string());
             let token = match (name, record, known.get(name)) {
                 (SHARD_ADMIN, ..) => shard_admin.clone(),
-                (_, Some(r), Some(token)) if r.hash == hex(&hash_token(token)) => token.clone(),
+                (_, Some(r), Some(token)) if r.hash == hex::encode(hash_token(token)) => {
+                    token.clone()
+                }
                 _ => Uuid::new_v4().to_string(),
             };
             accounts.push(Account { name, token, uid, groups });
@@ -101,7 +103,7 @@ impl Accounts {
         let all: BTreeMap<&str, Value> = self
             .accounts
             .iter()
-            .map(|a| (a.name, json!({"sha256": hex(&hash_token(&a.token)), "uid": a.uid})))
+            .map(|a| (a.name, json!({"sha256": hex::encode(hash_token(&a.token)), "uid": a.uid})))
             .collect();
         let text = serde_json::to_string_pretty(&all).expect("a map of strings is JSON");
         Ok(write_atomically(&path, text.as_bytes(), 0o600)?)
@@ -153,10 +155,6 @@ impl Accounts {
         let text = yaml::to_string(&config);
         Ok(write_atomically(&self.files.kubeconfig, text.as_bytes(), 0o600)?)
     }
-}
-
-fn hex(hash: &TokenHash) -> String {
-    hash.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 /// User name to token, as an earlier start wrote them.

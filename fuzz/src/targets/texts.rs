@@ -245,12 +245,10 @@ pub const FORMATS: Target = Target {
         let checks = [
             names::is_dns1123_label,
             names::is_dns1123_subdomain,
-            names::is_wildcard_dns1123_subdomain,
             names::is_dns1035_label,
             names::is_qualified_name,
             names::is_label_value,
             names::is_config_map_key,
-            names::is_port_name,
         ];
         for check in checks {
             let _ = check(text);

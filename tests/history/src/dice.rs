@@ -1,32 +1,27 @@
 //! Chance that a seed decides.
 
-/// SplitMix64.
 #[derive(Clone)]
-pub struct Dice(u64);
+pub struct Dice(fastrand::Rng);
 
 impl Dice {
     pub fn new(seed: u64) -> Self {
-        Self(seed)
+        Self(fastrand::Rng::with_seed(seed))
     }
 
     /// Another one, of its own, for the thing numbered `n`.
     pub fn split(&self, n: u64) -> Self {
-        let mut dice = Self(self.0 ^ n.wrapping_mul(0xd134_2543_de82_ef95));
+        let mut dice = Self::new(self.0.get_seed() ^ n.wrapping_mul(0xd134_2543_de82_ef95));
         dice.roll();
         dice
     }
 
     pub fn roll(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
+        self.0.u64(..)
     }
 
     /// From 0 on and below `n`.
     pub fn below(&mut self, n: u64) -> u64 {
-        self.roll() % n
+        self.0.u64(..n)
     }
 
     /// From `from` on and below `to`.

@@ -246,5 +246,4 @@ pub fn spread(mut micros: Vec<i64>) -> Spread {
 }
 
 #[cfg(test)]
-#[path = "figures_tests.rs"]
 mod tests;

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use std::task::{Context, Poll, Waker};
 
 use fp_auth::User;
-use fp_base::{ClusterName, Gr, Segment};
-use fp_schema::{Origin, ResourceInfo, Scope, Sub};
+use fp_base::{ClusterName, Gr};
+use fp_schema::{ResourceInfo, Scope, Sub};
 
 use crate::{Attributes, Operation};
 
@@ -15,26 +15,8 @@ static ROOT: LazyLock<ClusterName> = LazyLock::new(ClusterName::root);
 
 /// A resource by name and scope only.
 pub fn info(group: &str, resource: &str, namespaced: bool) -> ResourceInfo {
-    ResourceInfo {
-        gr: Gr::new(group, resource),
-        kind: "Kind".into(),
-        list_kind: "KindList".into(),
-        singular: "kind".into(),
-        short_names: Vec::new(),
-        categories: Vec::new(),
-        scope: if namespaced { Scope::Namespaced } else { Scope::Cluster },
-        segment: Segment::Builtin,
-        origin: Origin::Builtin,
-        versions: Vec::new(),
-        storage: 0,
-        strategy: None,
-        proto: None,
-        verbs: Vec::new(),
-        terminating: false,
-        path_segment_names: false,
-        convert: None,
-        content_hash: 0,
-    }
+    let scope = if namespaced { Scope::Namespaced } else { Scope::Cluster };
+    ResourceInfo::minimal(Gr::new(group, resource), "Kind", scope)
 }
 
 pub fn attributes<'a>(

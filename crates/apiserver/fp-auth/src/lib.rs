@@ -83,6 +83,16 @@ pub struct Attributes<'a> {
 }
 
 impl<'a> Attributes<'a> {
+    /// Describes a request for a whole resource, given as `[group, version, resource]`.
+    pub fn for_resource(
+        user: &'a User,
+        cluster: Option<&'a ClusterScope>,
+        verb: &'a str,
+        [group, version, resource]: [&'a str; 3],
+    ) -> Self {
+        Self { group, version, resource, path: None, ..Self::of_path(user, cluster, verb, "") }
+    }
+
     /// About a path that is no resource's.
     pub fn of_path(
         user: &'a User,

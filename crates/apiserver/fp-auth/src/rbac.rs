@@ -412,17 +412,8 @@ mod tests {
         let (own, admin) = (ClusterName::parse(cluster).unwrap(), ClusterName::system("admin"));
         let scope = ClusterScope::One(own.clone());
         let asked = Attributes {
-            user,
-            cluster: Some(&scope),
-            verb,
-            group: "",
-            version: "v1",
-            resource: "configmaps",
-            subresource: "",
             namespace,
-            name: "",
-            path: None,
-            deep: false,
+            ..Attributes::for_resource(user, Some(&scope), verb, ["", "v1", "configmaps"])
         };
         let sources = Sources { bindings: &own, roles: &[&own, &admin] };
         assert_eq!(rbac.allowed_by(sources, &own, &asked).unwrap_or_default(), want);

@@ -144,24 +144,6 @@ fn covers(held: &PolicyRule, wanted: &PolicyRule) -> bool {
             || wanted.resource_names.first().is_some_and(|n| held.resource_names.contains(n)))
 }
 
-/// A rule as Kubernetes prints it in an escalation error.
-pub fn compact(rule: &PolicyRule) -> String {
-    let mut parts = Vec::new();
-    for (name, list) in [
-        ("APIGroups", &rule.api_groups),
-        ("Resources", &rule.resources),
-        ("NonResourceURLs", &rule.non_resource_urls),
-        ("ResourceNames", &rule.resource_names),
-        ("Verbs", &rule.verbs),
-    ] {
-        if !list.is_empty() {
-            let quoted: Vec<String> = list.iter().map(|x| format!("{x:?}")).collect();
-            parts.push(format!("{name}:[{}]", quoted.join(" ")));
-        }
-    }
-    format!("{{{}}}", parts.join(", "))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,17 +166,9 @@ mod tests {
         let check =
             |rule: &PolicyRule, verb: &str, group: &str, resource: &str, sub: &str, name: &str| {
                 let asked = Attributes {
-                    user: &user,
-                    cluster: None,
-                    verb,
-                    group,
-                    version: "v1",
-                    resource,
                     subresource: sub,
-                    namespace: "",
                     name,
-                    path: None,
-                    deep: false,
+                    ..Attributes::for_resource(&user, None, verb, [group, "v1", resource])
                 };
                 allows(rule, &asked)
             };
@@ -226,8 +200,7 @@ mod tests {
     fn escalation() {
         let held = [rule("get,list", "", "configmaps,secrets", "-")];
         let more = rule("get,delete", "", "configmaps", "-");
-        let missing: Vec<String> = uncovered(&held, &[more]).iter().map(compact).collect();
-        assert_eq!(missing, [r#"{APIGroups:[""], Resources:["configmaps"], Verbs:["delete"]}"#]);
+        assert_eq!(uncovered(&held, &[more]), [rule("delete", "", "configmaps", "-")]);
         assert!(uncovered(&[rule("*", "*", "*", "-")], &[rule("get", "a", "b/c", "n")]).is_empty());
         assert!(
             !uncovered(&[rule("get", "a", "b", "n")], &[rule("get", "a", "b", "-")]).is_empty()

@@ -39,7 +39,7 @@ struct Document {
 
 impl Document {
     fn new(body: Vec<u8>) -> Self {
-        let etag: String = Sha256::digest(&body).iter().map(|b| format!("{b:02X}")).collect();
+        let etag: String = hex::encode_upper(Sha256::digest(&body));
         let etag = HeaderValue::try_from(format!("\"{etag}\"")).expect("hex digits in quotes");
         Self { body: body.into(), etag }
     }

@@ -21,6 +21,7 @@ use http::request::{Builder, Parts};
 use http::{HeaderMap, HeaderName, Request, Response};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::answer::AUDIT_ID;
 use crate::body::{self, Body, RequestBody};
@@ -31,6 +32,8 @@ use crate::exchange;
 const CONNECTION_BYTES: usize = 64 << 10;
 /// How often an unreachable backend is logged. Anyone can cause that error.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
+/// The characters of an extra's key that are escaped in a header name.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 /// Headers that only apply to one connection (RFC 9110, section 7.6.1).
 const HOP_BY_HOP: [&str; 8] = [
     "connection",
@@ -145,15 +148,7 @@ impl External {
             request = request.header(&self.group_header, group);
         }
         for (key, values) in &user.extra {
-            let escape = |b: u8| match b.is_ascii_alphanumeric() || b"-._".contains(&b) {
-                true => char::from(b).to_string(),
-                false => format!("%{b:02X}"),
-            };
-            let name = format!(
-                "{}{}",
-                self.extra_header_prefix,
-                key.bytes().map(escape).collect::<String>()
-            );
+            let name = format!("{}{}", self.extra_header_prefix, utf8_percent_encode(key, ESCAPED));
             request = values.iter().fold(request, |request, value| request.header(&name, value));
         }
         request

@@ -189,17 +189,10 @@ async fn may(
     [group, version, resource, subresource, namespace, name]: [&str; 6],
 ) -> Result<(), Status> {
     let attributes = Attributes {
-        user,
-        cluster,
-        verb: "impersonate",
-        group,
-        version,
-        resource,
         subresource,
         namespace,
         name,
-        path: None,
-        deep: false,
+        ..Attributes::for_resource(user, cluster, "impersonate", [group, version, resource])
     };
     let verdict = authorizer.authorize(&attributes).await;
     // A request may ask for many checks.
@@ -261,19 +254,7 @@ pub fn asked(headers: &HeaderMap) -> Result<Option<Asked>, Status> {
 
 /// Header names are lower case already; the key is percent-encoded, or taken as it stands.
 fn decode_key(encoded: &str) -> String {
-    let mut out = Vec::with_capacity(encoded.len());
-    let mut bytes = encoded.bytes();
-    while let Some(b) = bytes.next() {
-        if b != b'%' {
-            out.push(b);
-            continue;
-        }
-        let hex = |b: Option<u8>| b.and_then(|b| (b as char).to_digit(16));
-        match (hex(bytes.next()), hex(bytes.next())) {
-            (Some(hi), Some(lo)) => out.push((hi * 16 + lo) as u8),
-            _ => return encoded.to_owned(),
-        }
-    }
     // The key reaches checks that look for lower-case names: decoding must not smuggle others in.
-    String::from_utf8(out).map_or_else(|_| encoded.to_owned(), |key| key.to_ascii_lowercase())
+    fp_base::url::percent_decoded(encoded)
+        .map_or_else(|| encoded.to_owned(), |key| key.to_ascii_lowercase())
 }

@@ -153,17 +153,8 @@ impl Hidden {
         let scope = ClusterScope::One(self.above.clone());
         let Gvr { group, version, resource } = &surface.directory.workspace_resource();
         let attributes = Attributes {
-            user,
-            cluster: Some(&scope),
-            verb: "get",
-            group,
-            version,
-            resource,
-            subresource: "",
-            namespace: "",
             name: &self.child,
-            path: None,
-            deep: false,
+            ..Attributes::for_resource(user, Some(&scope), "get", [group, version, resource])
         };
         surface.authorizer.authorize(&attributes).await.allowed()
     }

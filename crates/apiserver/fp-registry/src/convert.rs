@@ -21,13 +21,7 @@ pub(crate) fn tombstone(last: &Entry, revision: Revision) -> Result<Arc<Entry>, 
 }
 
 pub(crate) fn codec_error(error: fp_keyspace::Error) -> Error {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(&error);
-    while let Some(cause) = source {
-        text = format!("{text}: {cause}");
-        source = cause.source();
-    }
-    Error::Codec(text)
+    Error::Codec(fp_base::error_chain(&error))
 }
 
 pub(crate) fn store_error(error: fp_store::Error) -> Error {

@@ -118,8 +118,6 @@ pub enum WatchFrom {
 #[derive(Clone, Debug)]
 pub enum Step {
     Change(Change),
-    /// Everything up to this revision has been delivered.
-    Bookmark(Revision),
     /// The initial objects of `WatchFrom::Start` are complete at this revision.
     Synced(Revision),
 }
@@ -129,7 +127,7 @@ impl Step {
     pub fn bytes(&self) -> usize {
         match self {
             Self::Change(change) => change.entry.bytes(),
-            Self::Bookmark(_) | Self::Synced(_) => 0,
+            Self::Synced(_) => 0,
         }
     }
 }

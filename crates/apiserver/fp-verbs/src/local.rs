@@ -407,10 +407,6 @@ struct Merge(Vec<u8>);
 
 #[async_trait]
 impl Change for Merge {
-    fn expects(&self) -> Option<&str> {
-        None
-    }
-
     async fn apply(
         &mut self,
         current: Option<&Object>,
@@ -419,10 +415,6 @@ impl Change for Merge {
         let object = current.expect("a change makes no new object").clone();
         let patched = fp_object::patch::merge_patch(object, &self.0);
         patched.map(|p| p.object).map_err(|e| Status::bad_request(e.to_string()))
-    }
-
-    fn may_create(&self) -> bool {
-        false
     }
 }
 

@@ -85,17 +85,15 @@ impl Action {
         match self {
             Self::Path { verb, path } => Attributes::of_path(user, cluster, verb, path),
             Self::Resource { verb, path, selected_name } => Attributes {
-                user,
-                cluster,
-                verb: verb.as_str(),
-                group: &path.group,
-                version: &path.version,
-                resource: &path.resource,
                 subresource: path.subresource.as_deref().unwrap_or(""),
                 namespace: path.namespace.as_deref().unwrap_or(""),
                 name: path.name.as_deref().or(selected_name.as_deref()).unwrap_or(""),
-                path: None,
-                deep: false,
+                ..Attributes::for_resource(
+                    user,
+                    cluster,
+                    verb.as_str(),
+                    [&path.group, &path.version, &path.resource],
+                )
             },
         }
     }

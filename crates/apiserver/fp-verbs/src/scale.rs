@@ -105,10 +105,6 @@ struct Rescale<'a> {
 
 #[async_trait]
 impl Change for Rescale<'_> {
-    fn expects(&self) -> Option<&str> {
-        None
-    }
-
     async fn apply(
         &mut self,
         current: Option<&Object>,
@@ -161,10 +157,6 @@ impl Change for Rescale<'_> {
             object.set_meta("uid", uid);
         }
         Ok(object)
-    }
-
-    fn may_create(&self) -> bool {
-        false
     }
 }
 

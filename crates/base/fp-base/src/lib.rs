@@ -5,6 +5,7 @@
 //! Deliberately absent: async, I/O, JSON.
 
 pub mod cluster;
+mod error;
 pub mod fair;
 pub mod resource;
 pub mod revision;
@@ -13,6 +14,7 @@ pub mod url;
 pub mod well_known;
 
 pub use cluster::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
+pub use error::error_chain;
 pub use resource::{Gr, Gv, Gvk, Gvr};
 pub use revision::Revision;
 pub use segment::{Identity, Segment};

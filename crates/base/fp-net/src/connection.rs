@@ -288,5 +288,4 @@ fn http2_builder(streams_max: u32) -> http2::Builder<TokioExecutor> {
 }
 
 #[cfg(test)]
-#[path = "connection_tests.rs"]
 mod tests;

@@ -216,5 +216,4 @@ async fn handshake(
 }
 
 #[cfg(test)]
-#[path = "serve_tests.rs"]
 mod tests;

@@ -32,17 +32,6 @@ const ADDRESSES_MAX: usize = 16;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Files in which Linux distributions keep the machine's certificate authorities, in Go's order
-/// (crypto/x509).
-const SYSTEM_AUTHORITIES: [&str; 6] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/pki/tls/cacert.pem",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// Why a request has no good answer.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -250,18 +239,8 @@ fn status_error(
     let said = String::from_utf8_lossy(body);
     let said = if said.trim().is_empty() { "unknown" } else { said.trim() };
     let mut message = match code.as_u16() {
-        400 => "the server rejected our request for an unknown reason".to_owned(),
-        401 => "the server has asked for the client to provide credentials".to_owned(),
         403 => said.to_owned(),
-        404 => "the server could not find the requested resource".to_owned(),
-        405 => "the server does not allow this method on the requested resource".to_owned(),
-        409 => "the server reported a conflict".to_owned(),
-        422 => "the server rejected our request due to an error in our request".to_owned(),
-        429 => "the server has received too many requests and has asked us to try again later".to_owned(),
-        503 => "the server is currently unable to handle the request".to_owned(),
-        504 => "the server was unable to return a response in the time allotted, but may still be processing the request".to_owned(),
-        500.. => format!("an error on the server ({said:?}) has prevented the request from succeeding"),
-        other => format!("the server responded with the status code {other} but did not return more information"),
+        code => fp_object::status::generic_message(code, said),
     };
     if let Some((Resource(group, _, plural), name)) = asked {
         let space = if name.is_empty() { "" } else { " " };
@@ -302,13 +281,9 @@ fn tls(connection: &Connection) -> Result<TlsConfig, Error> {
         Trust::Anything => builder.disable_verification(true),
         Trust::Authority(pem) => builder.root_certs(RootCerts::new_with_certs(&authorities(pem)?)),
         Trust::System => {
-            let file = std::env::var("SSL_CERT_FILE").ok().filter(|f| !f.is_empty());
-            let pem = file
-                .as_deref()
-                .into_iter()
-                .chain(SYSTEM_AUTHORITIES)
-                .find_map(|f| std::fs::read(f).ok());
-            let found = pem.as_deref().map(authorities).transpose()?.unwrap_or_default();
+            let system = rustls_native_certs::load_native_certs().certs;
+            let found: Vec<_> =
+                system.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
             builder.root_certs(RootCerts::new_with_certs(&found))
         }
     };

@@ -298,5 +298,4 @@ fn list(value: Option<&Value>) -> impl Iterator<Item = String> {
 }
 
 #[cfg(test)]
-#[path = "connect_tests.rs"]
 mod tests;

@@ -297,5 +297,4 @@ fn claim_warnings(bindings: &[Binding]) -> String {
 }
 
 #[cfg(test)]
-#[path = "enter_tests.rs"]
 mod tests;

@@ -350,5 +350,4 @@ impl Drop for Lock {
 }
 
 #[cfg(test)]
-#[path = "kubeconfig_tests.rs"]
 mod tests;

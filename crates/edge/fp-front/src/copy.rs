@@ -281,5 +281,4 @@ fn retries(e: &io::Error) -> bool {
 }
 
 #[cfg(test)]
-#[path = "copy_tests.rs"]
 mod tests;

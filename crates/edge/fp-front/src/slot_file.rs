@@ -172,5 +172,4 @@ fn table(document: Document) -> Result<SlotTable, Unfit> {
 }
 
 #[cfg(test)]
-#[path = "slot_file_tests.rs"]
 mod tests;

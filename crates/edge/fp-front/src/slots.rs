@@ -208,5 +208,4 @@ impl fmt::Display for SlotName {
 }
 
 #[cfg(test)]
-#[path = "slots_tests.rs"]
 mod tests;

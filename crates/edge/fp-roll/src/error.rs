@@ -24,17 +24,3 @@ pub enum Error {
     #[error("{0}")]
     Failed(String),
 }
-
-/// An error with all that led to it, in one line.
-pub(crate) fn told(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(error) = source {
-        let said = error.to_string();
-        if !text.contains(&said) {
-            text.push_str(&format!(": {said}"));
-        }
-        source = error.source();
-    }
-    text.lines().collect::<Vec<_>>().join(" ")
-}

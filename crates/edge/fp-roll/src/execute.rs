@@ -8,11 +8,12 @@ mod returning;
 mod standby;
 mod steps;
 
+use fp_base::error_chain;
 use fp_front::SlotName;
 
 use crate::config::{self, Config};
 use crate::context::Context;
-use crate::error::{Error, told};
+use crate::error::Error;
 use crate::journal::{End, Journal, Old};
 use crate::limits;
 use crate::plan::{State, Step, plan};
@@ -61,7 +62,7 @@ impl<'a> Execution<'a> {
         loop {
             let step = match self.state() {
                 Ok(state) => plan(&state),
-                Err(error) => return Outcome::Hand { reason: told(&error) },
+                Err(error) => return Outcome::Hand { reason: error_chain(&error) },
             };
             self.cx.events.step(step.name(), &self.describe(&step));
             let restarts = matches!(step, Step::StartOld | Step::Restart);
@@ -78,12 +79,12 @@ impl<'a> Execution<'a> {
                 }
                 (Ok(()), _) => {}
                 (Err(error), _) if n_starts < limits::STARTS_MAX && self.may_start_again(&step) => {
-                    self.cx.events.warning(&format!("{}; trying again", told(&error)));
+                    self.cx.events.warning(&format!("{}; trying again", error_chain(&error)));
                     (self.journal.done.started, n_starts) = (false, n_starts + 1);
                     std::thread::sleep(limits::PAUSE);
                 }
                 (Err(error), _) => {
-                    let reason = format!("{}: {}", step.name(), told(&error));
+                    let reason = format!("{}: {}", step.name(), error_chain(&error));
                     if self.journal.failure.is_some() || step.is_afterwards(&self.journal) {
                         return self.give_up(&step, reason);
                     }
@@ -124,7 +125,7 @@ impl<'a> Execution<'a> {
             _ => Ok(()),
         };
         if let Err(error) = closed {
-            self.cx.events.warning(&told(&error));
+            self.cx.events.warning(&error_chain(&error));
         }
         if let Some(failure) = &self.journal.failure {
             reason += &format!("; the roll goes back because of {failure}");

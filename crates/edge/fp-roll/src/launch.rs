@@ -10,12 +10,13 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::time::Instant;
 
+use fp_base::error_chain;
 use fp_front::SlotName;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::context::Context;
-use crate::error::{Error, told};
+use crate::error::Error;
 use crate::limits;
 use crate::process::{Process, Role};
 
@@ -80,7 +81,7 @@ pub fn serve(cx: &Context, stream: &UnixStream) -> io::Result<()> {
     };
     let (slot, program) = (&launch.slot, launch.program.display());
     cx.events.step("start", &format!("start slot {slot} for a roll: {program}"));
-    let reply: Reply = launch.spawn(cx).map_err(|error| told(&error));
+    let reply: Reply = launch.spawn(cx).map_err(|error| error_chain(&error));
     send(stream, &reply)
 }
 

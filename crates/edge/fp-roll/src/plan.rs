@@ -293,5 +293,4 @@ impl Step {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 mod tests;

@@ -342,5 +342,4 @@ fn start_of(pid: u32) -> Option<u64> {
 }
 
 #[cfg(test)]
-#[path = "process_tests.rs"]
 mod tests;

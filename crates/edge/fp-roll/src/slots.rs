@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Instant;
 
+use fp_base::error_chain;
 use fp_front::control::{SlotFacts, Status};
 use fp_front::{Kind, SlotName};
 use serde_json::json;
 
 use crate::config::{self, Config, Program};
 use crate::context::Context;
-use crate::error::{Error, told};
+use crate::error::Error;
 use crate::launch::Launch;
-use crate::layout;
 use crate::probe::Prober;
 use crate::process::{EXPECT_DATA, MAX_CONNECTIONS, Process, Role, STORE_PASSWORD};
-use crate::{argv, files, limits, material, ports};
+use crate::{argv, files, layout, limits, material, ports};
 
 /// The slots of one state directory.
 pub struct Slots<'a> {
@@ -174,7 +174,7 @@ impl Slots<'_> {
                         self.cx.events.found(step, &text, fields);
                         return Ok(address);
                     }
-                    Err(error) => last = told(&error),
+                    Err(error) => last = error_chain(&error),
                 }
             }
             if waited > self.cx.settings.ready_timeout {
@@ -198,7 +198,10 @@ impl Slots<'_> {
             match prober.readyz() {
                 Ok(()) => return Ok(()),
                 Err(error) if began.elapsed() > limits::FRONT_TIMEOUT => {
-                    return Err(Error::Failed(format!("through the front: {}", told(&error))));
+                    return Err(Error::Failed(format!(
+                        "through the front: {}",
+                        error_chain(&error)
+                    )));
                 }
                 Err(_) => {
                     self.check_runs(slot)?;
@@ -249,7 +252,7 @@ impl Slots<'_> {
         if let Err(error) = self.try_release(prober).or_else(|_| self.try_release(prober)) {
             self.cx
                 .events
-                .warning(&format!("check for the lease of a dead slot: {}", told(&error)));
+                .warning(&format!("check for the lease of a dead slot: {}", error_chain(&error)));
         }
     }
 

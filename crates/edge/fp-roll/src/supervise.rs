@@ -12,13 +12,14 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::time::Instant;
 
+use fp_base::error_chain;
 use rustix::process::{Signal, WaitOptions, geteuid, wait};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::signal::unix::{self, SignalKind};
 
 use self::repair::Repairs;
 use crate::context::Context;
-use crate::error::{Error, told};
+use crate::error::Error;
 use crate::process::{Process, Role};
 use crate::{files, launch, layout, limits, lock};
 
@@ -45,7 +46,7 @@ pub fn run(cx: &Context) -> Result<Ended, Error> {
     let mut reported = None;
     loop {
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
-        let problem = repairs.run(cx).err().map(|error| told(&error));
+        let problem = repairs.run(cx).err().map(|error| error_chain(&error));
         if let Some(problem) = problem.as_ref().filter(|_| problem != reported) {
             cx.events.warning(problem);
         }

@@ -110,7 +110,7 @@ impl Reconciler for Workspaces {
             shard: shards.iter().map(|(s, _)| s).find(|s| Some(s.name.as_str()) == chosen),
             kind: kind(world, &spec, workspace.annotation(names::TYPE_CLUSTER)),
             fresh_name: hash::random_cluster_name(),
-            dice: random_number(),
+            dice: fastrand::usize(..),
             now: &now,
             now_secs: seconds(&now),
             since_secs: since_secs(&workspace, "creationTimestamp"),
@@ -119,15 +119,6 @@ impl Reconciler for Workspaces {
             self.report(at, doubt);
         }
         Ok(action::run(world, plan::plan(&snapshot)).await?)
-    }
-}
-
-/// A number to choose by: which shard takes a workspace needs no secret.
-fn random_number() -> usize {
-    let mut bytes = [0; 8];
-    match getrandom::fill(&mut bytes) {
-        Ok(()) => usize::from_le_bytes(bytes),
-        Err(_) => 0,
     }
 }
 

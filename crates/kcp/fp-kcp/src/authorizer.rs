@@ -478,19 +478,8 @@ mod tests {
         let bob = User::new("bob", &[AUTHENTICATED]);
         for cluster in ["team", "early", "closed", "nowhere", "system:admin"] {
             let scope = ClusterScope::One(crate::testing::cluster(cluster));
-            let attributes = Attributes {
-                user: &bob,
-                cluster: Some(&scope),
-                verb: "get",
-                group: "",
-                version: "v1",
-                resource: "configmaps",
-                subresource: "",
-                namespace: "",
-                name: "",
-                path: None,
-                deep: false,
-            };
+            let attributes =
+                Attributes::for_resource(&bob, Some(&scope), "get", ["", "v1", "configmaps"]);
             let verdict = world.0.authorize(&attributes).await;
             assert_ne!(verdict.decision, Decision::Allow);
             assert_eq!((verdict.reason.as_str(), verdict.hint), (DENIED, NOT_LET_IN), "{cluster}");

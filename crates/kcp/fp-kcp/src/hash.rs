@@ -65,11 +65,6 @@ pub fn base36_sha224(text: &str) -> String {
     encode_padded(36, &sha224(text))
 }
 
-/// Lower-case hex.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
-
 /// The annotation `internal.tenancy.kcp.io/shard` of a workspace on `shard`.
 pub fn shard_hash(shard: &str) -> String {
     base36_sha224(shard)[..SHARD_HASH_CHARS].to_owned()
@@ -116,13 +111,13 @@ pub fn default_binding_name(cluster: &ClusterName, export_path: &str, export: &s
 
 /// The label (key, value) of a LogicalCluster on which `initializer` still has to act.
 pub fn initializer_label(initializer: &str) -> (String, String) {
-    let hash = hex(&sha224(initializer));
+    let hash = hex::encode(sha224(initializer));
     (format!("{}{}", crate::names::INITIALIZER_LABEL_PREFIX, &hash[..INITIALIZER_KEY_CHARS]), hash)
 }
 
 /// The label (key, value) of a LogicalCluster on which `terminator` still has to act.
 pub fn terminator_label(terminator: &str) -> (String, String) {
-    let hash = hex(&sha224(terminator));
+    let hash = hex::encode(sha224(terminator));
     (format!("{}{}", crate::names::TERMINATOR_LABEL_PREFIX, &hash[..TERMINATOR_KEY_CHARS]), hash)
 }
 
@@ -158,7 +153,7 @@ pub fn random_identity_key() -> String {
 
 /// The identity that a secret key gives: the hex SHA-256.
 pub fn identity_hash(key: &[u8]) -> String {
-    hex(&Sha256::digest(key))
+    hex::encode(Sha256::digest(key))
 }
 
 #[cfg(test)]

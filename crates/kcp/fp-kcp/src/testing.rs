@@ -34,5 +34,5 @@ pub fn object(value: Value) -> Object {
 
 /// Returns the segment of an export whose identity is the hash of `key`.
 pub fn identity(key: &str) -> Segment {
-    Segment::parse(&crate::hash::hex(&Sha256::digest(key))).expect("a hash is a valid identity")
+    Segment::parse(&hex::encode(Sha256::digest(key))).expect("a hash is a valid identity")
 }

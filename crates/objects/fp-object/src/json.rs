@@ -5,7 +5,7 @@
 //! Go on purpose: invalid UTF-8 and lone surrogates are errors (Go stores U+FFFD).
 
 mod check;
-mod encode;
+pub(crate) mod encode;
 mod items;
 mod splice;
 

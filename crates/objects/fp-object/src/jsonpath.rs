@@ -10,7 +10,6 @@ use fp_go::Budget;
 
 pub use self::parse::Error;
 use self::parse::Step;
-use crate::field::{FieldError, Path};
 use crate::{Value, json};
 
 /// A compiled path. Compile once, evaluate often.
@@ -47,16 +46,6 @@ pub fn print(value: &Value) -> String {
         },
         other => json::to_go_string(other),
     }
-}
-
-/// What CRD validation asks of a path to one field (`validateSimpleJSONPath`).
-pub fn validate_simple(text: &str, path: Path<'_>) -> Vec<FieldError> {
-    let detail = match text.as_bytes().first() {
-        None => "must not be empty",
-        Some(b'.') => return Vec::new(),
-        Some(_) => "must be a simple json path starting with .",
-    };
-    vec![FieldError::invalid(path, text, detail)]
 }
 
 #[cfg(test)]
@@ -134,14 +123,6 @@ mod tests {
         ] {
             assert_eq!(JsonPath::compile(path).map_err(|e| e.0), Err(want.to_owned()), "{path}");
         }
-        let errors =
-            |t: &str| crate::field::aggregate(&validate_simple(t, Path::Root.child("jsonPath")));
-        assert_eq!(errors(".a"), "");
-        assert_eq!(errors(""), r#"jsonPath: Invalid value: "": must not be empty"#);
-        assert_eq!(
-            errors("a"),
-            r#"jsonPath: Invalid value: "a": must be a simple json path starting with ."#
-        );
     }
 
     #[test]

@@ -93,19 +93,6 @@ fn subdomain_shape(value: &str) -> Option<String> {
     })
 }
 
-/// `*.` before an RFC 1123 subdomain.
-pub fn is_wildcard_dns1123_subdomain(value: &str) -> Vec<String> {
-    let mut out = too_long_characters(value, SUBDOMAIN_MAX);
-    if !value.strip_prefix("*.").is_some_and(is_subdomain) {
-        out.push(regex_error(
-            "a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character",
-            &format!(r"\*\.{DNS1123_SUBDOMAIN}"),
-            &["*.example.com"],
-        ));
-    }
-    out
-}
-
 /// RFC 1035 label: what a Service or a CRD's plural is called.
 pub fn is_dns1035_label(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, LABEL_MAX);
@@ -185,25 +172,6 @@ pub fn is_config_map_key(value: &str) -> Vec<String> {
         ".." => out.push("must not be '..'".into()),
         _ if value.starts_with("..") => out.push("must not start with '..'".into()),
         _ => {}
-    }
-    out
-}
-
-/// A port's name: at most 15 of `[-a-z0-9]`, a letter among them.
-pub fn is_port_name(value: &str) -> Vec<String> {
-    const PORT_NAME_MAX: usize = 15;
-    let mut out = too_long_characters(value, PORT_NAME_MAX);
-    if value.is_empty() || !value.bytes().all(is_label_byte) {
-        out.push("must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)".into());
-    }
-    if !value.bytes().any(|b| b.is_ascii_lowercase()) {
-        out.push("must contain at least one letter (a-z)".into());
-    }
-    if value.contains("--") {
-        out.push("must not contain consecutive hyphens".into());
-    }
-    if value.starts_with('-') || value.ends_with('-') {
-        out.push("must not begin or end with a hyphen".into());
     }
     out
 }
@@ -338,15 +306,6 @@ mod tests {
             "a.b": a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')
         "#]],
         );
-        check(
-            is_wildcard_dns1123_subdomain,
-            &["*.a.b", "*", "a"],
-            expect![[r#"
-            "*.a.b": 
-            "*": a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character (e.g. '*.example.com', regex used for validation is '\*\.[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')
-            "a": a wildcard DNS-1123 subdomain must start with '*.', followed by a valid DNS subdomain, which must consist of lower case alphanumeric characters, '-' or '.' and end with an alphanumeric character (e.g. '*.example.com', regex used for validation is '\*\.[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')
-        "#]],
-        );
     }
 
     #[test]
@@ -411,19 +370,6 @@ mod tests {
             "": a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')
             "a/b": a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')
         "#]],
-        );
-        check(
-            is_port_name,
-            &["http", "", "1", "a--b", "-a", "abcdefghijklmnop", "A"],
-            expect![[r#"
-                "http": 
-                "": must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-); must contain at least one letter (a-z)
-                "1": must contain at least one letter (a-z)
-                "a--b": must not contain consecutive hyphens
-                "-a": must not begin or end with a hyphen
-                "abcdefghijklmnop": must be no more than 15 characters
-                "A": must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-); must contain at least one letter (a-z)
-            "#]],
         );
         check(
             |n| name_is_path_segment(n, false),

@@ -27,7 +27,7 @@ pub use envelope::{
     FRAME_BYTES_MAX, Halves, PREFIX, Unknown, envelope, frame, unframe, unwrap, unwrap_watch_event,
     watch_event, wrap,
 };
-pub use gojson::{to_json, value_to_json};
+pub use gojson::to_json;
 
 use crate::json::MAX_BYTES;
 

@@ -126,7 +126,7 @@ pub fn index<'a>(documents: impl IntoIterator<Item = (&'a str, &'a str)>) -> Val
 
 /// A document's hash in the index, from what it is made of: SHA-512 in capitals.
 pub fn hash(content: &[u8]) -> String {
-    Sha512::digest(content).iter().map(|b| format!("{b:02X}")).collect()
+    hex::encode_upper(Sha512::digest(content))
 }
 
 fn builtin_info() -> Value {

@@ -125,7 +125,7 @@ pub struct VersionInfo {
     pub selectable: Vec<String>,
     /// The OpenAPI v3 schema of the kind, as JSON, and the schemas it refers to by
     /// `#/components/schemas/<name>`; built when asked.
-    pub openapi: crate::resource::Source,
+    pub openapi: Source,
 }
 
 impl VersionInfo {
@@ -135,7 +135,7 @@ impl VersionInfo {
         let structural = self.schema.as_ref()?;
         Some(structural.merge.get_or_init(|| {
             Arc::new(match &self.openapi {
-                crate::resource::Source::Crd(schema) => merge::Schema::custom(schema, component),
+                Source::Crd(schema) => merge::Schema::custom(schema, component),
                 _ => merge::Schema::deduced(),
             })
         }))
@@ -194,6 +194,41 @@ pub struct Webhook {
 }
 
 impl ResourceInfo {
+    /// Returns a built-in resource with the single version `v1` and no schema, as a base for tests.
+    pub fn minimal(gr: Gr, kind: &str, scope: Scope) -> Self {
+        let version = VersionInfo {
+            name: "v1".into(),
+            served: true,
+            deprecated: None,
+            schema: None,
+            status: false,
+            scale: None,
+            columns: Vec::new(),
+            selectable: Vec::new(),
+            openapi: Source::None,
+        };
+        Self {
+            gr,
+            list_kind: format!("{kind}List").into(),
+            singular: kind.to_lowercase().into(),
+            kind: kind.into(),
+            short_names: Vec::new(),
+            categories: Vec::new(),
+            scope,
+            segment: Segment::Builtin,
+            origin: Origin::Builtin,
+            versions: vec![version],
+            storage: 0,
+            strategy: None,
+            proto: None,
+            verbs: Vec::new(),
+            terminating: false,
+            path_segment_names: false,
+            convert: None,
+            content_hash: 0,
+        }
+    }
+
     pub fn version(&self, name: &str) -> Option<&VersionInfo> {
         self.versions.iter().find(|v| &*v.name == name)
     }

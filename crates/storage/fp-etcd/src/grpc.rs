@@ -14,6 +14,7 @@ use http::{Response, StatusCode};
 use http_body::Frame;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost::Message;
 use tokio::sync::mpsc;
 
@@ -130,14 +131,8 @@ fn status_headers(status: Option<&Status>) -> HeaderMap {
 
 /// As gRPC wants a message: what is not printable ASCII, and `%`, as `%XX`.
 fn percent_encoded(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'%' | ..b' ' | 0x7f.. => out.push_str(&format!("%{byte:02X}")),
-            _ => out.push(byte.into()),
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The messages of a request, one after the other.

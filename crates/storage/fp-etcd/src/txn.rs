@@ -414,5 +414,4 @@ fn number(actual: Option<i64>, compare: &Compare) -> Ordering {
 }
 
 #[cfg(test)]
-#[path = "txn_tests.rs"]
 mod tests;

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use fp_base::error_chain;
 use fp_etcd::frame;
 use fp_store::Watcher;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE};
@@ -32,7 +33,7 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use self::answers::{Answers, unspoken};
-use crate::fault::{Fault, chain, code};
+use crate::fault::{Fault, code};
 use crate::servers::{Endpoint, Servers};
 use crate::tls::{self, H2};
 
@@ -310,10 +311,10 @@ impl Client {
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_PATIENCE)
             .handshake(TokioIo::new(io));
-        let (sender, connection) = handshake.await.map_err(|e| (chain(&e), false))?;
+        let (sender, connection) = handshake.await.map_err(|e| (error_chain(&e), false))?;
         let task = tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(error = chain(&error), "connection to etcd");
+                tracing::debug!(error = error_chain(&error), "connection to etcd");
             }
         });
         Ok((sender, Task(task)))

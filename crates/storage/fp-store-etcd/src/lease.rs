@@ -110,10 +110,7 @@ fn extra_secs(ttl_secs: u32) -> u32 {
 }
 
 fn new_id(ttl_secs: u32) -> i64 {
-    let mut random = [0; 2];
-    // Without randomness the next draw is the same, and it is an error in the end.
-    let _ = getrandom::fill(&mut random);
-    TAG << 48 | i64::from(u16::from_ne_bytes(random)) << 32 | i64::from(ttl_secs)
+    TAG << 48 | i64::from(fastrand::u16(..)) << 32 | i64::from(ttl_secs)
 }
 
 fn already_exists(fault: &Fault) -> bool {

@@ -13,6 +13,11 @@ use fp_base::Revision;
 use fp_store::LeaseId;
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 
+/// How many keys expire in one commit.
+pub(crate) const EXPIRE_MAX: usize = 256;
+/// After a commit failed, expiry is tried again so much later.
+pub(crate) const EXPIRE_RETRY: Duration = Duration::from_secs(1);
+
 /// In `fp_meta`: every leased row up to this id has its line in `fp_expiry`.
 const SEEN: &str = "leases_seen";
 

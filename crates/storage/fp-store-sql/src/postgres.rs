@@ -31,7 +31,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use fp_base::Revision;
+use fp_base::{Revision, error_chain};
 use fp_store::{
     Error, Key, Lease, LeaseId, ListQuery, Outcome, Page, Row, Store, Txn, Watcher, check_key,
     check_prefix,
@@ -156,7 +156,7 @@ async fn notify(link: Arc<Link>, committed: Arc<Notify>, me: Arc<str>) {
             && let Err(e) = session.client.batch_execute(&tell).await
         {
             // The others poll.
-            tracing::debug!(error = %dsn::chain(&e), "notify");
+            tracing::debug!(error = %error_chain(&e), "notify");
         }
     }
 }

@@ -13,6 +13,9 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::record;
 
+/// The longest wait for company.
+const GATHER_MAX: Duration = Duration::from_millis(1);
+
 /// The most that waits or is being written, in units of [`UNIT_BYTES`]: 64 MiB, 16,384 small
 /// writes.
 const QUEUE_UNITS_MAX: u32 = 16 << 10;
@@ -203,4 +206,11 @@ impl Taken {
     fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.compactions.is_empty() && !self.poked
     }
+}
+
+/// Those who were answered together come back together, a moment later: without waiting for them
+/// the first would have a sync for itself, and the rest would wait for it. The wait is short
+/// against the sync it saves, and a lone writer never waits.
+pub(crate) fn gathering(n_writes: usize, commit_time: Duration) -> Gather {
+    Gather { n_writes, at_most: (commit_time / 4).min(GATHER_MAX) }
 }

@@ -23,10 +23,10 @@ use rusqlite::config::DbConfig;
 use self::error::{Fatal, Fault, is_busy, is_full};
 use self::statements::Statements;
 use crate::compact::{self, Compactor, Window};
-use crate::expiry::{self, Expiry};
+use crate::expiry::{self, EXPIRE_MAX, EXPIRE_RETRY, Expiry};
 use crate::open::Writing;
 use crate::peers::{Notifier, Turn, Turns};
-use crate::queue::{Gather, Queue, Write};
+use crate::queue::{Gather, Queue, Write, gathering};
 use crate::readers;
 use crate::record::{Job, LeaseRow, end_of_lease};
 use crate::reserve::Reserve;
@@ -38,19 +38,13 @@ const CHECKPOINT_PAGES: i32 = 4 << 10;
 const WAL_PAGES_MAX: i32 = 32 << 10;
 /// The same while there is next to no room on the disk (1 MiB).
 const CHECKPOINT_PAGES_SHORT: i32 = 256;
-/// The longest wait for company.
-const GATHER_MAX: Duration = Duration::from_millis(1);
 /// How long a write waits for another process to give back its turn. What waited longer is answered
 /// as surely not written.
 const TURN_PATIENCE: Duration = Duration::from_secs(5);
-/// How many keys expire in one commit.
-const EXPIRE_MAX: usize = 256;
 /// How often the page caches and the hub's history are freed, in quiet times.
 const FREE_MEMORY_EVERY: Duration = Duration::from_secs(30);
 /// Times are quiet when at most so many rows have been written since.
 const QUIET_ROWS: i64 = 1000;
-/// After a commit failed, expiry is tried again so much later.
-const EXPIRE_RETRY: Duration = Duration::from_secs(1);
 
 struct Writer<'c> {
     conn: &'c Connection,
@@ -443,11 +437,4 @@ impl Writer<'_> {
             done => Ok(done?),
         }
     }
-}
-
-/// Those who were answered together come back together, a moment later: without waiting for them
-/// the first would have a sync for itself, and the rest would wait for it. The wait is short
-/// against the sync it saves, and a lone writer never waits.
-fn gathering(n_writes: usize, commit_time: Duration) -> Gather {
-    Gather { n_writes, at_most: (commit_time / 4).min(GATHER_MAX) }
 }

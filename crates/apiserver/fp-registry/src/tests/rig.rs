@@ -8,7 +8,7 @@ use fp_base::{ClusterName, ClusterScope, Gr, Identity, Revision, Segment};
 use fp_informer::{Entry, Informer, ObjectKey};
 use fp_keyspace::{Layout, PREFIX};
 use fp_object::{Object, json};
-use fp_schema::{Origin, ResourceInfo, Scope, VersionInfo, resource};
+use fp_schema::{Origin, ResourceInfo, Scope};
 use fp_store::{Life, MemoryStore, Op, Outcome, Store, Txn};
 use fp_store_sql::SqliteStore;
 use tokio::task::JoinHandle;
@@ -205,7 +205,6 @@ pub async fn collect(watch: &mut Box<dyn Watch>, until: Revision) -> String {
             out.push(match &step {
                 Step::Change(change) => show_change(change),
                 Step::Synced(_) => "synced".into(),
-                Step::Bookmark(_) => "bookmark".into(),
             });
             if let Step::Change(change) = step
                 && change.old.is_some()
@@ -231,35 +230,5 @@ fn bound_shirts(letter: &str) -> ResourceInfo {
 
 /// A namespaced resource without a schema.
 fn info(gr: Gr, segment: Segment, origin: Origin) -> ResourceInfo {
-    let version = VersionInfo {
-        name: "v1".into(),
-        served: true,
-        deprecated: None,
-        schema: None,
-        status: false,
-        scale: None,
-        columns: Vec::new(),
-        selectable: Vec::new(),
-        openapi: resource::Source::None,
-    };
-    ResourceInfo {
-        gr,
-        kind: "Shirt".into(),
-        list_kind: "List".into(),
-        singular: "one".into(),
-        short_names: Vec::new(),
-        categories: Vec::new(),
-        scope: Scope::Namespaced,
-        segment,
-        origin,
-        versions: vec![version],
-        storage: 0,
-        strategy: None,
-        proto: None,
-        verbs: Vec::new(),
-        terminating: false,
-        path_segment_names: false,
-        convert: None,
-        content_hash: 0,
-    }
+    ResourceInfo { segment, origin, ..ResourceInfo::minimal(gr, "Shirt", Scope::Namespaced) }
 }

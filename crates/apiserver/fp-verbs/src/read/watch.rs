@@ -87,10 +87,7 @@ pub async fn watch(target: Target<'_>, query: &Query) -> Result<Response, Status
 
 /// Spread out, so that watches that began together do not end together.
 fn timeout() -> Duration {
-    let mut byte = [0u8; 1];
-    // Without randomness they end together, which is no error.
-    let _ = getrandom::fill(&mut byte);
-    TIMEOUT_LEAST + TIMEOUT_LEAST * u32::from(byte[0]) / 256
+    TIMEOUT_LEAST.mul_f64(1.0 + fastrand::f64())
 }
 
 async fn begin(target: Target<'_>, options: &ListOptions<'_>) -> Result<Box<dyn Watch>, Status> {
@@ -258,7 +255,6 @@ impl Stream {
                         }
                     }
                 }
-                Step::Bookmark(revision) => self.asked = self.asked.max(revision),
                 Step::Synced(revision) => {
                     self.asked = self.asked.max(revision);
                     if std::mem::take(&mut self.initial) && self.bookmarks {

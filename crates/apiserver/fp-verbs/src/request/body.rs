@@ -210,7 +210,7 @@ pub fn summary(body: &[u8]) -> String {
         None => "<empty>".into(),
         Some(b'{') => format!("{}{dots}", String::from_utf8_lossy(start)),
         Some(_) => {
-            let hex: String = start.iter().map(|b| format!("{b:02x}")).collect();
+            let hex: String = hex::encode(start);
             format!("{hex}{dots}")
         }
     }

@@ -79,10 +79,6 @@ struct Apply<'a> {
 
 #[async_trait]
 impl Change for Apply<'_> {
-    fn expects(&self) -> Option<&str> {
-        None
-    }
-
     async fn apply(
         &mut self,
         current: Option<&Object>,

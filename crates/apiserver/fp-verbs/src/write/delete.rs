@@ -378,17 +378,14 @@ async fn check_unsafe_delete(target: Target<'_>) -> Result<(), Status> {
     const VERB: &str = "unsafe-delete-ignore-read-errors";
     let gr = &target.info.gr;
     let attributes = fp_auth::Attributes {
-        user: target.user,
-        cluster: Some(target.scope),
-        verb: VERB,
-        group: &gr.group,
-        version: &target.version.name,
-        resource: &gr.resource,
-        subresource: "",
         namespace: target.namespace,
         name: target.name,
-        path: None,
-        deep: false,
+        ..fp_auth::Attributes::for_resource(
+            target.user,
+            Some(target.scope),
+            VERB,
+            [&gr.group, &target.version.name, &gr.resource],
+        )
     };
     let verdict = target.surface.authorizer.authorize(&attributes).await;
     if verdict.allowed() {

@@ -150,10 +150,6 @@ fn refused(patched: &str, why: &str) -> Status {
 
 #[async_trait]
 impl Change for Patch {
-    fn expects(&self) -> Option<&str> {
-        None
-    }
-
     async fn apply(
         &mut self,
         current: Option<&Object>,
@@ -169,10 +165,6 @@ impl Change for Patch {
         }
         self.report(&object, strict, warnings)?;
         Ok(object)
-    }
-
-    fn may_create(&self) -> bool {
-        false
     }
 }
 

@@ -34,7 +34,9 @@ use crate::{authorize, view};
 #[async_trait]
 pub trait Change: Send + Sync {
     /// The resourceVersion that the object must have, when one was named.
-    fn expects(&self) -> Option<&str>;
+    fn expects(&self) -> Option<&str> {
+        None
+    }
     /// Called once for each round whose object has the version that is expected.
     async fn apply(
         &mut self,
@@ -42,7 +44,9 @@ pub trait Change: Send + Sync {
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status>;
     /// The body of a PUT may make a new object, where the resource allows it.
-    fn may_create(&self) -> bool;
+    fn may_create(&self) -> bool {
+        false
+    }
 }
 
 /// A PUT's body.

@@ -14,16 +14,6 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::tls::PemPair;
 
-/// Files in which systems keep their authorities, in Go's order (`crypto/x509/root_linux.go`).
-const SYSTEM_FILES: [&str; 6] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/pki/tls/cacert.pem",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
-
 /// The TLS of calls that trust `ca_bundle` (PEM), or the machine's authorities when it is empty.
 pub fn client_config(ca_bundle: &[u8], identity: Option<&PemPair>) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -133,11 +123,9 @@ fn store(pem: &[u8]) -> Result<Authorities, String> {
 fn system() -> Arc<RootCertStore> {
     static SYSTEM: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let read = || {
-        let pem = SYSTEM_FILES.iter().find_map(|file| std::fs::read(file).ok());
-        Arc::new(
-            pem.and_then(|pem| store(&pem).ok())
-                .map_or_else(RootCertStore::empty, |(roots, _)| roots),
-        )
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Arc::new(roots)
     };
     SYSTEM.get_or_init(read).clone()
 }

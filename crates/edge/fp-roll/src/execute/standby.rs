@@ -1,8 +1,10 @@
 //! The standby: a second slot that is kept ready.
 
+use fp_base::error_chain;
+
 use super::Execution;
 use crate::config::Config;
-use crate::error::{Error, told};
+use crate::error::Error;
 
 impl Execution<'_> {
     /// Ends the one of the rolls before. No client is connected to it.
@@ -29,7 +31,7 @@ impl Execution<'_> {
         let new = &self.journal.new;
         let started = self.slots.start_standby(slot, &new.slot, &new.program);
         if let Err(error) = &started {
-            self.cx.events.warning(&format!("there is no standby: {}", told(error)));
+            self.cx.events.warning(&format!("there is no standby: {}", error_chain(error)));
             self.slots.stop(slot)?;
         }
         self.journal.done.warmed = Some(started.is_ok());

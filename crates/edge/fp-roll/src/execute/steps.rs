@@ -4,13 +4,14 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use fp_base::error_chain;
 use fp_front::{Kind, SlotName};
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::Execution;
 use crate::config::{self, Config};
-use crate::error::{Error, told};
+use crate::error::Error;
 use crate::journal::End;
 use crate::process::{Process, Role};
 use crate::{files, limits, material, probe, program};
@@ -68,9 +69,10 @@ impl Execution<'_> {
         match self.old_slots.prober(slot, known)?.lease() {
             Ok(lease) => Ok(lease.map(|lease| lease.holder).filter(|holder| !holder.is_empty())),
             Err(error) => {
-                self.cx
-                    .events
-                    .warning(&format!("slot {slot} does not say who leads: {}", told(&error)));
+                self.cx.events.warning(&format!(
+                    "slot {slot} does not say who leads: {}",
+                    error_chain(&error)
+                ));
                 Ok(None)
             }
         }
@@ -182,7 +184,9 @@ impl Execution<'_> {
         match self.cx.runtime.block_on(self.cx.front.close(slot)) {
             Ok(_) => self.settle(slot, limits::DISCONNECT_TIMEOUT)?,
             // An older front does not know the request.
-            Err(error) => self.cx.events.warning(&format!("close connections: {}", told(&error))),
+            Err(error) => {
+                self.cx.events.warning(&format!("close connections: {}", error_chain(&error)))
+            }
         }
         self.cx.runtime.block_on(self.cx.front.drain(slot, Some(Duration::ZERO)))?;
         Ok(())

@@ -17,11 +17,7 @@ const DEPTH_MAX: u32 = 128;
 /// `sha256:<hex>` of what matters of an object, as JSON with sorted keys and without spaces.
 pub fn hash(object: &Map<String, Value>) -> String {
     let text = Value::Object(canonical(object)).to_string();
-    let mut out = String::from("sha256:");
-    for byte in Sha256::digest(text) {
-        out.push_str(&format!("{byte:02x}"));
-    }
-    out
+    format!("sha256:{}", hex::encode(Sha256::digest(text)))
 }
 
 fn canonical(object: &Map<String, Value>) -> Map<String, Value> {

@@ -342,5 +342,4 @@ fn is_established(crd: &Object) -> bool {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 mod tests;

@@ -175,5 +175,4 @@ fn transitions(lease: &Object) -> i64 {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 mod tests;

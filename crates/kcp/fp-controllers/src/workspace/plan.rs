@@ -335,5 +335,4 @@ fn end(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
 }
 
 #[cfg(test)]
-#[path = "plan_tests.rs"]
 mod tests;

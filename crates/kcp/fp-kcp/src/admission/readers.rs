@@ -51,17 +51,14 @@ impl Readers {
     async fn may(&self, user: &User, cluster: &ClusterName, right: Right<'_>) -> bool {
         let scope = ClusterScope::One(cluster.clone());
         let asked = fp_auth::Attributes {
-            user,
-            cluster: Some(&scope),
-            verb: right.verb,
-            group: right.group,
-            version: "v1alpha1",
-            resource: right.resource,
-            subresource: "",
-            namespace: "",
             name: right.name,
-            path: None,
             deep: true,
+            ..fp_auth::Attributes::for_resource(
+                user,
+                Some(&scope),
+                right.verb,
+                [right.group, "v1alpha1", right.resource],
+            )
         };
         self.authorizer.authorize(&asked).await.allowed()
     }

@@ -71,12 +71,13 @@ impl Gates {
         let (cluster, name) = hook.workspace_type();
         let cluster = ClusterName::parse(cluster).ok().map(ClusterScope::One);
         let asked = Attributes {
-            group: group::TENANCY,
-            version: "v1alpha1",
-            resource: "workspacetypes",
             name,
-            path: None,
-            ..Attributes::of_path(user, cluster.as_ref(), hook.verb, "")
+            ..Attributes::for_resource(
+                user,
+                cluster.as_ref(),
+                hook.verb,
+                [group::TENANCY, "v1alpha1", "workspacetypes"],
+            )
         };
         self.authorizer.authorize(&asked).await
     }

@@ -21,7 +21,7 @@ pub fn print(val: &Val<'_>, opaque: Opaque) -> String {
         }
         Val::String(s) => quote(s),
         Val::Bytes(bytes) => {
-            let hex: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
+            let hex: String = hex::encode(bytes);
             format!("b\"{hex}\"")
         }
         Val::Duration(nanos) => {

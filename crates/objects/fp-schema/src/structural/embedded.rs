@@ -156,7 +156,7 @@ impl Decoder {
         let Some(members) = metadata.as_object_mut() else {
             let why = format!(
                 "json: cannot unmarshal {} into Go value of type v1.ObjectMeta",
-                json_type(metadata)
+                fp_object::json::type_name(metadata)
             );
             return if self.drop { Ok(()) } else { Err(why) };
         };
@@ -210,7 +210,7 @@ impl Decoder {
         let wrong = |value: &Value, wanted: &str| {
             Err(format!(
                 "json: cannot unmarshal {} into Go struct field {owner}.{at} of type {wanted}",
-                json_type(value)
+                fp_object::json::type_name(value)
             ))
         };
         if value.is_null() {
@@ -259,17 +259,6 @@ impl Decoder {
             }
             (Kind::List(name, _), other) => wrong(other, &format!("[]v1.{name}")),
         }
-    }
-}
-
-fn json_type(value: &Value) -> &'static str {
-    match value {
-        Value::Null => "null",
-        Value::Bool(_) => "bool",
-        Value::Number(_) => "number",
-        Value::String(_) => "string",
-        Value::Array(_) => "array",
-        Value::Object(_) => "object",
     }
 }
 

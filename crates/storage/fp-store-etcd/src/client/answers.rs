@@ -1,6 +1,7 @@
 //! The answers of a call: messages, and the status that ends them.
 
 use bytes::BytesMut;
+use fp_base::error_chain;
 use fp_etcd::take_message;
 use fp_store::{Store, Watcher};
 use http::Response;
@@ -9,7 +10,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use prost::Message;
 
-use crate::fault::{Fault, chain, code};
+use crate::fault::{Fault, code};
 
 /// The largest answer: a page of a list, all of whose values are the largest.
 const ANSWER_BYTES_MAX: usize = 1 << 31;
@@ -78,30 +79,14 @@ fn status(headers: &HeaderMap) -> Option<Result<(), Fault>> {
         return Some(Ok(()));
     }
     let message = headers.get(GRPC_MESSAGE).map(HeaderValue::as_bytes).unwrap_or_default();
-    Some(Err(Fault::Refused { code, message: percent_decoded(message) }))
-}
-
-fn percent_decoded(text: &[u8]) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text;
-    while let Some((byte, after)) = rest.split_first() {
-        let digits = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(decoded) if *byte == b'%' => {
-                out.push(decoded);
-                rest = &after[2..];
-            }
-            _ => {
-                out.push(*byte);
-                rest = after;
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    Some(Err(Fault::Refused {
+        code,
+        message: percent_encoding::percent_decode(message).decode_utf8_lossy().into_owned(),
+    }))
 }
 
 pub(super) fn unspoken(e: &hyper::Error) -> String {
-    format!("connection lost: {}", chain(e))
+    format!("connection lost: {}", error_chain(e))
 }
 
 #[cfg(test)]
@@ -113,7 +98,10 @@ mod tests {
         let cases =
             [("plain", "plain"), ("50%25 %C3%A9%0A", "50% \u{e9}\n"), ("%", "%"), ("%zz", "%zz")];
         for (text, want) in cases {
-            assert_eq!(percent_decoded(text.as_bytes()), want);
+            assert_eq!(
+                percent_encoding::percent_decode(text.as_bytes()).decode_utf8_lossy().into_owned(),
+                want
+            );
         }
         let mut headers = HeaderMap::new();
         assert!(status(&headers).is_none());

@@ -6,12 +6,13 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use fp_base::error_chain;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 
-use crate::postgres::tls::{Check, Connector, Identity};
+use super::tls::{Check, Connector, Identity};
 
 /// The database when the URL names none, as in kine.
 const DATABASE: &str = "kubernetes";
@@ -104,7 +105,7 @@ impl Dsn {
         files.key = files.key.or(flags.key);
 
         let url = if rest.is_empty() { base.into() } else { format!("{base}?{}", rest.join("&")) };
-        let mut config: tokio_postgres::Config = url.parse().map_err(|e| chain(&e))?;
+        let mut config: tokio_postgres::Config = url.parse().map_err(|e| error_chain(&e))?;
         let (ssl, check) = ssl_mode(mode.as_deref(), files.ca.is_some())?;
         config.ssl_mode(ssl);
         if check != Check::Nothing && files.ca.is_none() {
@@ -198,17 +199,6 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
         Ok(chain) => Ok(chain),
         Err(e) => Err(format!("{}: {e}", path.display())),
     }
-}
-
-/// An error and what caused it, in one line.
-pub(crate) fn chain(e: &dyn std::error::Error) -> String {
-    let mut text = e.to_string();
-    let mut source = e.source();
-    while let Some(e) = source {
-        text = format!("{text}: {e}");
-        source = e.source();
-    }
-    text
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fp_base::Revision;
+use fp_base::{Revision, error_chain};
 
 use super::shared::Shared;
 use super::sql::Sql;
@@ -29,7 +29,7 @@ pub(crate) async fn answer(shared: Arc<Shared>) {
 pub(super) async fn newest(shared: &Shared) -> Result<Revision, String> {
     let session = shared.reader().map_err(|e| e.to_string())?;
     let row = session.client.query_one(session.sql(Sql::Head), &[]).await;
-    let newest = Revision(row.map_err(|e| crate::postgres::dsn::chain(&e))?.get(0));
+    let newest = Revision(row.map_err(|e| error_chain(&e))?.get(0));
     // Own commits may be shown already when a compaction has taken the row away.
     Ok(shared.hub.head().map_or(newest, |settled| settled.max(newest)))
 }

@@ -4,17 +4,17 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fp_base::Revision;
+use fp_base::{Revision, error_chain};
 use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use crate::postgres::dsn::{Dsn, DsnError, chain};
-use crate::postgres::schema::{self, Unfit};
-use crate::postgres::session::{ConnectError, connect, dial};
-use crate::postgres::settle;
-use crate::postgres::sql::{Sql, text};
-use crate::postgres::tls::Connector;
+use super::dsn::{Dsn, DsnError};
+use super::schema::{self, Unfit};
+use super::session::{ConnectError, connect, dial};
+use super::settle;
+use super::sql::{Sql, text};
+use super::tls::Connector;
 
 /// How long a database that does not answer yet is waited for.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
@@ -74,7 +74,7 @@ pub(crate) async fn open(dsn: Dsn) -> Result<Opened, PostgresError> {
 }
 
 fn set_up_error(shown: &str, e: &tokio_postgres::Error) -> PostgresError {
-    let (dsn, why) = (shown.to_owned(), chain(e));
+    let (dsn, why) = (shown.to_owned(), error_chain(e));
     match e.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
             PostgresError::Permission { dsn, why }
@@ -119,7 +119,7 @@ pub(crate) async fn reach(
 
 /// No password, no TLS: the next attempt would end the same way.
 fn is_final(e: &tokio_postgres::Error) -> bool {
-    let text = chain(e);
+    let text = error_chain(e);
     !text.contains("error connecting to server") && !text.contains("connection closed")
 }
 
@@ -149,7 +149,7 @@ async fn create_database(dsn: &Dsn, tls: &Connector) -> Result<(), PostgresError
         {
             Ok(())
         }
-        Err(e) => Err(refused(chain(&e))),
+        Err(e) => Err(refused(error_chain(&e))),
     }
 }
 

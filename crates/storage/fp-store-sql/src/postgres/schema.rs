@@ -6,11 +6,11 @@
 
 use std::time::Duration;
 
+use fp_base::error_chain;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use crate::postgres::dsn::chain;
-use crate::postgres::session::is_refusal;
+use super::session::is_refusal;
 
 const COLUMNS: [&str; 9] = [
     "id",
@@ -98,7 +98,7 @@ pub(crate) async fn prepare(client: &Client) -> Result<u32, Unfit> {
     for _ in 1..TRIES_MAX {
         match prepare_once(client).await {
             Err(Unfit::Postgres(e)) if is_race(&e) => {
-                tracing::info!(error = %chain(&e), "another server sets the database up too");
+                tracing::info!(error = %error_chain(&e), "another server sets the database up too");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             result => return result,

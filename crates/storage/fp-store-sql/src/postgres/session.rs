@@ -7,6 +7,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
+use fp_base::error_chain;
 use fp_store::Error;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -14,9 +15,9 @@ use tokio::time::{sleep, timeout};
 use tokio_postgres::error::Severity;
 use tokio_postgres::{AsyncMessage, Client, Notification, SimpleQueryMessage, Statement};
 
-use crate::postgres::dsn::{Dsn, chain};
-use crate::postgres::sql::{Sql, Statements};
-use crate::postgres::tls::Connector;
+use super::dsn::Dsn;
+use super::sql::{Sql, Statements};
+use super::tls::Connector;
 
 /// After a failed attempt the next one is so much later, twice as much each time ...
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -36,7 +37,7 @@ const SETTINGS: &str = "SET idle_in_transaction_session_timeout = '10s'; \
 /// Why a server is not used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
-    #[error("{}", chain(.0))]
+    #[error("{}", error_chain(.0))]
     Postgres(#[from] tokio_postgres::Error),
     #[error("it is a standby or read-only: name the primary")]
     Standby,
@@ -117,7 +118,7 @@ pub(crate) async fn dial(
 
 /// The driver looks at this itself while it looks for the primary.
 fn takes_no_writes(e: &tokio_postgres::Error) -> bool {
-    chain(e).contains("does not allow writes")
+    error_chain(e).contains("does not allow writes")
 }
 
 async fn set_up(client: &Client) -> Result<(), ConnectError> {
@@ -275,7 +276,7 @@ pub(crate) fn away() -> Error {
 }
 
 pub(crate) fn unread(e: tokio_postgres::Error) -> Error {
-    let what = format!("read the kine table ({})", chain(&e));
+    let what = format!("read the kine table ({})", error_chain(&e));
     Error::Unavailable { what, source: Some(Box::new(e)) }
 }
 

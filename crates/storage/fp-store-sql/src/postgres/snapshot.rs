@@ -1,11 +1,11 @@
 //! A PostgreSQL database as it was in one moment, beside whoever serves it.
 
-use fp_base::Revision;
+use fp_base::{Revision, error_chain};
 use fp_store::{Key, Row};
 use futures_util::TryStreamExt;
 use tokio_postgres::{Client, Row as Record};
 
-use super::dsn::{Dsn, chain};
+use super::dsn::Dsn;
 use super::open::{PostgresError, settled_head};
 use super::session::{Owned, connect};
 use super::shared::{newest, range_end};
@@ -173,5 +173,5 @@ async fn reach(dsn: &Dsn) -> Result<(Client, Owned, u32), ToolError> {
 }
 
 pub(crate) fn refused(dsn: &Dsn, what: &'static str, e: &tokio_postgres::Error) -> ToolError {
-    ToolError::Refused { store: dsn.to_string(), what, why: chain(e) }
+    ToolError::Refused { store: dsn.to_string(), what, why: error_chain(e) }
 }

@@ -10,7 +10,7 @@ mod finish;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fp_base::Revision;
+use fp_base::{Revision, error_chain};
 use fp_store::{Compare, Error, Event, Key, LeaseId, Life, Op, Outcome, Txn};
 use futures_util::future::{try_join3, try_join5};
 use tokio::sync::Notify;
@@ -20,15 +20,14 @@ use tokio_postgres::error::SqlState;
 
 use self::error::Fault;
 use self::finish::{Granted, after_commit, finish};
-use super::dsn::chain;
 use super::plan::{self, Found, Plan, Resolved};
 use super::session::{Session, away};
 use super::settle::{self, Suspects, n_without_gap};
 use super::shared::{Shared, bound, log_row, newest, range_end};
 use super::sql::Sql;
 use crate::compact::{self, Compactor, STEP_ROWS, Window};
-use crate::expiry::Expiry;
-use crate::queue::{Gather, Write};
+use crate::expiry::{EXPIRE_MAX, EXPIRE_RETRY, Expiry};
+use crate::queue::{Gather, Write, gathering};
 use crate::record::{self, Job, LeaseRow, end_of_lease};
 
 /// Polls when nobody has written beside us lately ...
@@ -39,8 +38,6 @@ const FOREIGN_FOR: Duration = Duration::from_secs(10);
 const POLL_FOREIGN: Duration = Duration::from_millis(25);
 /// How often the holders of an unused id are looked at.
 const POLL_SUSPECTS: Duration = Duration::from_millis(5);
-/// The longest wait for company.
-const GATHER_MAX: Duration = Duration::from_millis(1);
 /// A step of a transaction that takes longer ends its connection.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Rows of others that are shown with their events; of more, watchers read the table.
@@ -49,10 +46,6 @@ const ABSORB_ROWS_MAX: i64 = 512;
 const CONFLICTS_MAX: usize = 20;
 /// How often ids are taken anew when others take ids in between.
 const ALLOCATIONS_MAX: usize = 50;
-/// How many keys expire in one commit.
-const EXPIRE_MAX: usize = 256;
-/// After a failure, expiry is tried again so much later.
-const EXPIRE_RETRY: Duration = Duration::from_secs(1);
 
 /// What a writer begins with.
 pub(crate) struct Seed {
@@ -120,11 +113,6 @@ impl Drop for Closing {
         self.0.queue.abandon("its writer has ended");
         self.0.hub.close();
     }
-}
-
-/// Those who were answered together come back together, a moment later.
-fn gathering(n_writes: usize, commit_time: Duration) -> Gather {
-    Gather { n_writes, at_most: (commit_time / 4).min(GATHER_MAX) }
 }
 
 impl Writer {
@@ -200,7 +188,7 @@ impl Writer {
         if !self.leases_loaded {
             match self.adopt(session, 0).await {
                 Ok(()) => self.leases_loaded = true,
-                Err(e) => tracing::warn!(error = %chain(&e), "read the leases"),
+                Err(e) => tracing::warn!(error = %error_chain(&e), "read the leases"),
             }
         }
         self.checked = Some(Arc::downgrade(session));
@@ -398,7 +386,7 @@ impl Writer {
     async fn look(&mut self, session: &Session, told: bool) {
         let before = self.settled;
         let followed = match timeout(STEP_TIMEOUT, self.follow(session)).await {
-            Ok(followed) => followed.map_err(|e| chain(&e)),
+            Ok(followed) => followed.map_err(|e| error_chain(&e)),
             Err(_) => {
                 self.shared.writing.drop_session();
                 Err("PostgreSQL does not answer".to_owned())
@@ -669,7 +657,7 @@ async fn step(session: &Session, target: i64) -> Result<i64, Fault> {
 /// Nothing is open after this, or the connection is lost, and with it the transaction.
 async fn roll_back(session: &Session) {
     if let Err(e) = session.client.batch_execute("ROLLBACK").await {
-        tracing::debug!(error = %chain(&e), "roll back");
+        tracing::debug!(error = %error_chain(&e), "roll back");
     }
 }
 

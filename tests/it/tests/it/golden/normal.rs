@@ -90,7 +90,7 @@ fn redacted(data: &Value) -> Value {
 pub fn digest_of(value: &Value) -> String {
     // serde_json's maps are sorted.
     let sum = digest::digest(&digest::SHA256, value.to_string().as_bytes());
-    sum.as_ref()[..8].iter().map(|b| format!("{b:02x}")).collect()
+    hex::encode(&sum.as_ref()[..8])
 }
 
 /// Where two values differ, by path.

@@ -125,7 +125,7 @@ fn digest_of(value: &Value) -> String {
     // serde_json's maps are sorted; its numbers are written as the record's are, but for exponents,
     // which schemas do not have.
     let sum = digest::digest(&digest::SHA256, value.to_string().as_bytes());
-    sum.as_ref()[..6].iter().map(|b| format!("{b:02x}")).collect()
+    hex::encode(&sum.as_ref()[..6])
 }
 
 pub fn table(table: &Value) -> Value {

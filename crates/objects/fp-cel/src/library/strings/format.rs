@@ -4,9 +4,9 @@ use std::fmt::Write;
 
 use fp_go::{quote, quote_bytes};
 
-use super::super::arguments::check_size;
 use super::number::{WIDTH_MAX, fixed, scientific};
 use crate::error::EvalError;
+use crate::library::arguments::check_size;
 use crate::value::{List, Map, Val, format_double, format_duration, format_timestamp};
 
 /// Digits after the point where a clause says nothing.
@@ -182,21 +182,14 @@ fn hex_of(arg: &Val<'_>) -> Option<String> {
     match arg {
         Val::Int(n) => Some(format!("{}{:x}", sign(*n), n.unsigned_abs())),
         Val::Uint(n) => Some(format!("{n:x}")),
-        Val::String(s) => Some(hex(s.as_bytes())),
-        Val::Bytes(b) => Some(hex(b)),
+        Val::String(s) => Some(hex::encode(s.as_bytes())),
+        Val::Bytes(b) => Some(hex::encode(b)),
         _ => None,
     }
 }
 
 fn sign(n: i64) -> &'static str {
     if n < 0 { "-" } else { "" }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut out, byte| {
-        write!(out, "{byte:02x}").expect("a String takes all");
-        out
-    })
 }
 
 /// A double, or one that only a text can name.

@@ -1,8 +1,7 @@
 //! The ways in which a PostgreSQL transaction can fail.
 
+use fp_base::error_chain;
 use tokio_postgres::error::SqlState;
-
-use crate::postgres::dsn::chain;
 
 /// Why a transaction did not end well.
 pub(super) enum Fault {
@@ -15,6 +14,6 @@ pub(super) enum Fault {
 impl From<tokio_postgres::Error> for Fault {
     /// For what comes before COMMIT.
     fn from(e: tokio_postgres::Error) -> Self {
-        Self::Unwritten(chain(&e), e.code().cloned())
+        Self::Unwritten(error_chain(&e), e.code().cloned())
     }
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use fp_base::error_chain;
 use fp_store::{Event, EventKind, LeaseId, Life};
 use futures_util::future::{OptionFuture, join, join_all};
 use tokio_postgres::Row;
 
 use super::error::Fault;
-use crate::postgres::dsn::chain;
 use crate::postgres::plan::Resolved;
 use crate::postgres::session::{Session, is_refusal};
 use crate::postgres::sql::Sql;
@@ -99,7 +99,7 @@ pub(super) async fn finish(session: &Session, resolved: &Resolved) -> Result<Vec
 
 pub(super) fn after_commit(e: &tokio_postgres::Error) -> Fault {
     match is_refusal(e) {
-        true => Fault::Unwritten(chain(e), e.code().cloned()),
-        false => Fault::Unknown(chain(e)),
+        true => Fault::Unwritten(error_chain(e), e.code().cloned()),
+        false => Fault::Unknown(error_chain(e)),
     }
 }
