@@ -45,10 +45,10 @@ integration: need need-postgres tools debug
 	  $(CARGO) test --locked $(IT)
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) STORE=postgres \
 	  $(CARGO) test --locked $(IT) -- bad_input bindings client_go objects paths roll watch workspaces \
-	  --skip row_16_and_17_history_that_is_gone --skip bad_input::bodies
+	  --skip compacted_revisions_return_410 --skip bad_input::bodies
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) STORE=etcd \
 	  $(CARGO) test --locked $(IT) -- bindings client_go objects paths watch workspaces \
-	  --skip row_16_and_17_history_that_is_gone
+	  --skip compacted_revisions_return_410
 
 ## crash-test: ten minutes of kill -9 under write load
 crash-test: need tools build

@@ -1,38 +1,46 @@
-//! Hostile input for everything that reads it: one [`Target`] per reader, none of which may panic,
-//! hang or take much memory, whatever the bytes.
+//! A mutation fuzzer for the code that handles untrusted input. Each parser has a [`FuzzTarget`],
+//! which must not panic, hang or use excessive memory on any input.
 //!
-//! An input is a pure function of target, seed and number ([`mutate::Mutator`]), so that a run can
-//! be repeated from where it ended. `FUZZ_SECS` is how long each target runs, `FUZZ_SEED` which
-//! inputs it makes, `FUZZ_FROM` the number of the first; `FUZZ_INPUT` is a file to run instead.
-//! When the process dies (the stack overflows), `<target>.last` in [`driver::Config::folder`] holds
-//! seed and number of the input.
+//! Each input is determined by the target, the random seed and the input's index (see
+//! [`mutate::Mutator`]), so runs can be reproduced and resumed. These environment variables control
+//! a run:
 //!
-//! Deliberately absent: coverage, which stable Rust does not give; what reads the network itself.
+//! - `FUZZ_SECS`: how long each target runs.
+//! - `FUZZ_SEED`: the random seed.
+//! - `FUZZ_FROM`: the index of the first input.
+//! - `FUZZ_INPUT`: a file to replay instead of fuzzing.
+//!
+//! If the process dies, for example from a stack overflow, `<target>.last` in
+//! [`driver::Config::dir`] contains the seed and index of the last input.
+//!
+//! The fuzzer is not coverage-guided, because that requires nightly Rust. It doesn't cover code
+//! that reads directly from the network.
 
 pub mod driver;
 pub mod mutate;
 mod seeds;
 pub mod targets;
 
-/// What an input looks like, and so how it is changed.
+/// The format of a target's input, which determines how it is mutated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
-    /// UTF-8, changed by words.
+pub enum InputFormat {
+    /// UTF-8 text, mutated token by token.
     Text,
-    /// JSON, changed as a tree: it always parses.
+    /// JSON, mutated as a tree so that it stays valid.
     Json,
-    /// Anything.
+    /// Arbitrary bytes.
     Bytes,
 }
 
-/// A reader and what to feed it.
+/// The code to fuzz and its seed inputs.
 #[derive(Clone, Copy)]
-pub struct Target {
+pub struct FuzzTarget {
     pub name: &'static str,
-    pub shape: Shape,
-    /// Words that mean something to the reader; of JSON, its keys.
+    pub format: InputFormat,
+    /// A dictionary of tokens that are significant to the parser. For JSON, these are used as keys
+    /// and string values.
     pub words: &'static [&'static str],
     pub seeds: fn() -> Vec<Vec<u8>>,
-    /// Reads the input; panics when the reader breaks a promise.
+    /// Runs the code on one input, and panics if an invariant is violated.
     pub check: fn(&[u8]),
 }

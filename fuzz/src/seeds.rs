@@ -1,4 +1,5 @@
-//! What inputs begin as: what the tests have recorded of Kubernetes and kcp, and hostile shapes.
+//! Seed inputs for the fuzzer: data recorded from Kubernetes and kcp, and handwritten pathological
+//! cases.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,29 +9,28 @@ use base64::engine::general_purpose::STANDARD;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-/// How deep the deep ones are.
+/// The nesting depth and repeat count of the pathological seeds.
 const LEVELS: usize = 3_000;
 
-fn root() -> PathBuf {
+fn repo_root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 fn read(path: &str) -> String {
-    fs::read_to_string(root().join(path)).expect("a recorded file is there")
+    fs::read_to_string(repo_root().join(path)).expect("read a recorded file")
 }
 
-/// The lines of a file of recorded JSON, every `step`th.
-pub fn lines(path: &str, step: usize) -> Vec<Value> {
+/// Parses every `step`-th line of a JSON Lines file.
+pub fn json_lines(path: &str, step: usize) -> Vec<Value> {
     let text = read(path);
     text.lines().step_by(step).map(|line| serde_json::from_str(line).expect("JSON")).collect()
 }
 
-/// A whole recorded file of JSON.
-pub fn file(path: &str) -> Value {
+pub fn json_file(path: &str) -> Value {
     serde_json::from_str(&read(path)).expect("a recorded file is JSON")
 }
 
-/// Objects as a fresh kcp has them.
+/// Returns the objects recorded from a new kcp server.
 pub fn objects() -> Vec<Object> {
     let text = read("tests/oracle/golden/objects.txt");
     let objects =
@@ -38,11 +38,11 @@ pub fn objects() -> Vec<Object> {
     objects.collect()
 }
 
-/// CRDs: kcp's own, and one with a bit of everything.
+/// Returns kcp's system CRDs and the test CRDs from the transcripts.
 pub fn crds() -> Vec<Object> {
-    let folder = root().join("assets/system-crds");
-    let mut paths: Vec<PathBuf> = fs::read_dir(folder)
-        .expect("the CRDs are there")
+    let dir = repo_root().join("assets/system-crds");
+    let mut paths: Vec<PathBuf> = fs::read_dir(dir)
+        .expect("list the system CRDs")
         .filter_map(|entry| Some(entry.ok()?.path()))
         .collect();
     paths.sort();
@@ -55,8 +55,8 @@ pub fn crds() -> Vec<Object> {
     crds
 }
 
-/// Names of protobuf messages, a body of each in the wire form and as JSON.
-pub fn samples() -> Vec<(String, Vec<u8>, Value)> {
+/// Returns sample protobuf messages, each with its name, wire encoding and JSON form.
+pub fn protobuf_samples() -> Vec<(String, Vec<u8>, Value)> {
     let text = read("crates/objects/fp-builtin/tests/data/samples.txt");
     let sample = |line: &str| {
         let mut columns = line.split('\t');
@@ -67,19 +67,20 @@ pub fn samples() -> Vec<(String, Vec<u8>, Value)> {
     text.lines().filter_map(sample).collect()
 }
 
-/// YAML as people write it.
+/// Returns the handwritten YAML files from the transcripts.
 pub fn yaml() -> Vec<Vec<u8>> {
-    let folder = root().join("tests/oracle/transcript");
-    let mut paths: Vec<PathBuf> = fs::read_dir(folder)
-        .expect("the transcripts are there")
+    let dir = repo_root().join("tests/oracle/transcript");
+    let mut paths: Vec<PathBuf> = fs::read_dir(dir)
+        .expect("list the transcripts")
         .filter_map(|entry| Some(entry.ok()?.path()))
-        .filter(|path| path.extension().is_some_and(|end| end == "yaml"))
+        .filter(|path| path.extension().is_some_and(|extension| extension == "yaml"))
         .collect();
     paths.sort();
     paths.iter().filter_map(|path| fs::read(path).ok()).collect()
 }
 
-/// Text of any format that is as bad as may be: deep, long, wide, with odd numbers and characters.
+/// Returns pathological text for any parser: deep nesting, long tokens, extreme numbers and unusual
+/// characters.
 pub fn hostile() -> Vec<Vec<u8>> {
     let repeated = |open: &str, close: &str| [open.repeat(LEVELS), close.repeat(LEVELS)].concat();
     let texts = [
@@ -105,20 +106,22 @@ pub fn hostile() -> Vec<Vec<u8>> {
     texts.map(String::into_bytes).into()
 }
 
-/// Bytes that are no text.
+/// Like [`hostile`], plus NUL bytes and invalid UTF-8.
 pub fn hostile_bytes() -> Vec<Vec<u8>> {
     let mut out = hostile();
     out.extend([b"\"\xff\xfe\"".to_vec(), b"\xed\xa0\x80".to_vec(), vec![0; 4096], vec![0xff; 64]]);
     out
 }
 
-/// An array or object inside others.
+/// Returns alternating arrays and objects, nested `levels` deep.
 pub fn deep(levels: usize) -> Value {
-    (0..levels)
-        .fold(json!({}), |below, at| if at % 2 == 0 { json!([below]) } else { json!({"a": below}) })
+    (0..levels).fold(
+        json!({}),
+        |inner, level| if level % 2 == 0 { json!([inner]) } else { json!({"a": inner}) },
+    )
 }
 
-/// Seeds of JSON as bytes.
-pub fn encoded(values: impl IntoIterator<Item = Value>) -> Vec<Vec<u8>> {
+/// Serializes JSON values for use as seeds.
+pub fn encode(values: impl IntoIterator<Item = Value>) -> Vec<Vec<u8>> {
     values.into_iter().map(|value| fp_object::json::to_vec(&value)).collect()
 }

@@ -1,4 +1,4 @@
-//! The targets, one per reader.
+//! The fuzz targets, one per parser.
 
 mod apply;
 mod bodies;
@@ -9,10 +9,10 @@ mod patches;
 mod protobuf;
 mod texts;
 
-use crate::Target;
+use crate::FuzzTarget;
 
-/// All of them, in the order of the crates.
-pub const ALL: [Target; 20] = [
+/// All targets, grouped by the crate that they test.
+pub const ALL: [FuzzTarget; 20] = [
     texts::URL,
     texts::GO_URL,
     texts::LABEL_SELECTOR,

@@ -1,4 +1,4 @@
-//! The addresses of this server: what it binds, and what clients are told.
+//! Determines the addresses and URLs that this server advertises to clients.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
@@ -17,28 +17,29 @@ pub struct Urls {
     pub virtual_workspace: String,
 }
 
-/// The host that clients use: the one given, the address bound, or this machine's own.
+/// Returns the host that clients use: `--external-hostname`, the bind address, or this machine's
+/// address, in that order.
 pub fn external_host(options: &Options) -> String {
     match &options.external_hostname {
         Some(name) => name.clone(),
-        None if options.bind.is_unspecified() => own_address().to_string(),
+        None if options.bind.is_unspecified() => default_route_address().to_string(),
         None => options.bind.to_string(),
     }
 }
 
-/// The address of the interface with the default route. Connecting a datagram socket chooses it
-/// and sends nothing; without a route it is the loopback.
-fn own_address() -> IpAddr {
-    let chosen = || {
+/// Returns the address of the interface with the default route, or loopback if there is none.
+/// Connecting a UDP socket selects the interface without sending anything.
+fn default_route_address() -> IpAddr {
+    let probe = || {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-        // TEST-NET-1: an address that is never anybody's.
+        // TEST-NET-1 is never assigned to a real host.
         socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
         Some(socket.local_addr().ok()?.ip())
     };
-    chosen().filter(|a| !a.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into())
+    probe().filter(|a| !a.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into())
 }
 
-/// What the self-made certificate is valid for.
+/// Returns the names that the self-signed certificate is valid for.
 pub fn certificate_names(host: &str) -> Vec<String> {
     let mut names = vec![host.to_owned()];
     for name in [
@@ -56,7 +57,7 @@ pub fn certificate_names(host: &str) -> Vec<String> {
     names
 }
 
-/// The URLs once the port is known.
+/// Builds the shard's URLs once the port is known.
 pub fn urls(options: &Options, host: &str, bound: SocketAddr) -> Urls {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
     let external_address = format!("{host}:{}", bound.port());
@@ -71,9 +72,11 @@ pub fn urls(options: &Options, host: &str, bound: SocketAddr) -> Urls {
     }
 }
 
-/// The internal networks in which users' webhooks may be: those that the operator allows, and
-/// loopback while nobody else can reach this server, as on a laptop. A server behind a front binds
-/// loopback too, so its URL counts as well.
+/// Returns the internal networks in which users' webhooks may be called.
+///
+/// These are the networks that the operator allows, plus loopback if the server is only reachable
+/// locally, as on a laptop. A server behind a front also binds to loopback, so its URLs are checked
+/// as well.
 pub fn outbound_networks(options: &Options, urls: &Urls) -> Vec<Network> {
     let mut networks = options.outbound_networks.clone();
     if options.bind.is_loopback() && is_local(&urls.external) && is_local(&urls.base) {
@@ -82,7 +85,7 @@ pub fn outbound_networks(options: &Options, urls: &Urls) -> Vec<Network> {
     networks
 }
 
-/// Whether a URL leads to the machine that asks for it.
+/// Returns whether a URL points to the local machine.
 fn is_local(url: &str) -> bool {
     let url = url.parse::<Uri>().ok();
     let host = url.as_ref().and_then(Uri::host).unwrap_or_default();
@@ -95,14 +98,14 @@ fn is_local(url: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::flags::{Given, command};
+    use crate::flags::{Args, command};
 
     #[test]
-    fn loopback_is_allowed_on_a_laptop_only() {
+    fn allows_loopback_only_for_local_servers() {
         let n_allowed = |flags: &[&str]| {
             let flags = std::iter::once(&"start").chain(flags);
             let matches = command().try_get_matches_from(flags).expect("flags");
-            let (options, _) = Options::from_flags(&Given(&matches)).expect("options");
+            let (options, _) = Options::from_flags(&Args(&matches)).expect("options");
             let bound = SocketAddr::new(options.bind, 6443);
             let urls = urls(&options, &external_host(&options), bound);
             outbound_networks(&options, &urls).len()

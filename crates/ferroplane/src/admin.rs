@@ -1,7 +1,8 @@
-//! The admin accounts: their tokens, the hashes that outlive a restart, and the kubeconfig.
+//! The admin accounts: their tokens, the token hashes that persist across restarts, and the
+//! kubeconfig.
 //!
-//! kcp keeps only the shard admin's token over a restart (`.admin-token-store`); we keep those of
-//! `kcp-admin` and `user` too, in a second file that kcp ignores.
+//! kcp only preserves the shard admin's token across restarts (`.admin-token-store`). We also
+//! preserve the tokens of `kcp-admin` and `user`, in a second file that kcp ignores.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,33 +16,34 @@ use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
-use crate::root_dir::{self, read_if_there, write_atomically};
+use crate::root_dir::{self, read_if_exists, write_atomically};
 
 const SHARD_ADMIN: &str = "shard-admin";
 const KCP_ADMIN: &str = "kcp-admin";
 const USER: &str = "user";
-/// Beside the kubeconfig: account to token hash (hex) and uid.
+/// The file next to the admin token store that maps each account to its token hash (hex) and UID.
 const ACCOUNTS_FILE: &str = ".account-token-store";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("read {path}")]
+    #[error("cannot read {path}")]
     Read { path: PathBuf, source: std::io::Error },
     #[error("{path} is not a kubeconfig: {why}; move it away and start again")]
     Kubeconfig { path: PathBuf, why: String },
-    #[error("admin token in {kubeconfig} is not valid any more; remove {store} and start again")]
-    Stale { kubeconfig: PathBuf, store: PathBuf },
+    #[error("the admin token in {kubeconfig} is no longer valid; remove {store} and start again")]
+    StaleToken { kubeconfig: PathBuf, store: PathBuf },
     #[error(
-        "{store} is there, but {kubeconfig} holds no token of shard-admin; remove {store} and start again"
+        "{store} exists, but {kubeconfig} has no token for shard-admin; remove {store} and \
+         start again"
     )]
-    Lost { kubeconfig: PathBuf, store: PathBuf },
+    MissingToken { kubeconfig: PathBuf, store: PathBuf },
     #[error("{path} is not an admin token store: {why}; remove it and start again")]
     Store { path: PathBuf, why: &'static str },
     #[error(transparent)]
     Write(#[from] root_dir::Error),
 }
 
-/// An account with its token in the clear: only in memory and in the kubeconfig.
+/// An account with its plaintext token, which only exists in memory and in the kubeconfig.
 #[derive(Clone)]
 struct Account {
     name: &'static str,
@@ -56,7 +58,7 @@ pub struct Accounts {
     files: Files,
 }
 
-/// Where the accounts' files are.
+/// The paths of the account files.
 #[derive(Clone)]
 pub struct Files {
     pub kubeconfig: PathBuf,
@@ -64,12 +66,13 @@ pub struct Files {
 }
 
 impl Accounts {
-    /// Reads the accounts of an earlier start, or makes new ones. [`Accounts::write`] keeps them.
+    /// Loads the accounts from a previous run, or creates new ones. Call [`Accounts::write`] to
+    /// persist them.
     pub fn load(files: Files, with_user: bool) -> Result<Self, Error> {
-        let known = known_tokens(&files.kubeconfig)?;
+        let tokens = read_kubeconfig_tokens(&files.kubeconfig)?;
         let accounts_file = files.token_store.with_file_name(ACCOUNTS_FILE);
         let stored = stored_accounts(&accounts_file)?;
-        let shard_admin = shard_admin_token(&files, &known)?;
+        let shard_admin = shard_admin_token(&files, &tokens)?;
         let mut accounts = Vec::new();
         for (name, groups) in [
             (SHARD_ADMIN, &["system:masters"][..]),
@@ -81,7 +84,7 @@ impl Accounts {
             }
             let record = stored.get(name);
             let uid = record.map(|r| r.uid.clone()).unwrap_or_else(|| Uuid::new_v4().to_string());
-            let token = match (name, record, known.get(name)) {
+            let token = match (name, record, tokens.get(name)) {
                 (SHARD_ADMIN, ..) => shard_admin.clone(),
                 (_, Some(r), Some(token)) if r.hash == hex::encode(hash_token(token)) => {
                     token.clone()
@@ -93,8 +96,9 @@ impl Accounts {
         Ok(Self { accounts, files })
     }
 
-    /// Writes the kubeconfig, and after it the hashes: a start that ends between the two makes new
-    /// tokens the next time, where hashes without their tokens would be refused.
+    /// Writes the kubeconfig and then the hashes. If the process stops in between, the next start
+    /// generates new tokens. In the opposite order, it would find hashes without tokens and refuse
+    /// to start.
     pub fn write(&self, base_url: &str, ca_pem: &[u8]) -> Result<(), Error> {
         self.write_kubeconfig(base_url, ca_pem)?;
         let path = self.files.token_store.with_file_name(ACCOUNTS_FILE);
@@ -109,7 +113,7 @@ impl Accounts {
         Ok(write_atomically(&path, text.as_bytes(), 0o600)?)
     }
 
-    /// The authenticator of these accounts.
+    /// Returns an authenticator for these accounts.
     pub fn authenticator(&self) -> HashedTokens {
         let entry = |a: &Account| {
             let mut user = User::new(a.name, a.groups);
@@ -120,7 +124,7 @@ impl Accounts {
         HashedTokens(self.accounts.iter().map(entry).collect())
     }
 
-    /// The kubeconfig with kcp's clusters, users and contexts.
+    /// Writes a kubeconfig with the same clusters, users and contexts as kcp's.
     fn write_kubeconfig(&self, base_url: &str, ca_pem: &[u8]) -> Result<(), Error> {
         let ca = STANDARD.encode(ca_pem);
         let cluster = |name: &str, server: String| json!({"name": name, "cluster": {"certificate-authority-data": ca, "server": server}});
@@ -157,10 +161,10 @@ impl Accounts {
     }
 }
 
-/// User name to token, as an earlier start wrote them.
-fn known_tokens(path: &Path) -> Result<BTreeMap<String, String>, Error> {
+/// Reads the tokens from an existing kubeconfig, by user name.
+fn read_kubeconfig_tokens(path: &Path) -> Result<BTreeMap<String, String>, Error> {
     let read =
-        read_if_there(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
+        read_if_exists(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let Some(content) = read else { return Ok(BTreeMap::new()) };
     let fail = |why: String| Error::Kubeconfig { path: path.to_owned(), why };
     let (config, _) = yaml::decode_value(&content).map_err(|e| fail(e.to_string()))?;
@@ -180,7 +184,7 @@ struct Record {
 
 fn stored_accounts(path: &Path) -> Result<BTreeMap<String, Record>, Error> {
     let read =
-        read_if_there(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
+        read_if_exists(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let Some(content) = read else { return Ok(BTreeMap::new()) };
     let fail = Error::Store { path: path.to_owned(), why: "it is not JSON" };
     let Ok(Value::Object(all)) = serde_json::from_slice(&content) else { return Err(fail) };
@@ -191,21 +195,21 @@ fn stored_accounts(path: &Path) -> Result<BTreeMap<String, Record>, Error> {
     Ok(all.into_iter().filter_map(record).collect())
 }
 
-/// The shard admin's token: the kubeconfig's when its hash is the stored one, new when nothing is
-/// stored; anything else is an error, as in kcp.
-fn shard_admin_token(files: &Files, known: &BTreeMap<String, String>) -> Result<String, Error> {
+/// Returns the shard admin's token from the kubeconfig if it matches the stored hash, or a new
+/// token if no hash is stored. As in kcp, anything else is an error.
+fn shard_admin_token(files: &Files, tokens: &BTreeMap<String, String>) -> Result<String, Error> {
     let path = &files.token_store;
     let stored =
-        read_if_there(path).map_err(|source| Error::Read { path: path.clone(), source })?;
+        read_if_exists(path).map_err(|source| Error::Read { path: path.clone(), source })?;
     let Some(stored) = stored else { return Ok(Uuid::new_v4().to_string()) };
     let stored: TokenHash = stored
         .try_into()
         .map_err(|_| Error::Store { path: path.clone(), why: "it is not 32 bytes" })?;
     let (kubeconfig, store) = (files.kubeconfig.clone(), path.clone());
-    match known.get(SHARD_ADMIN) {
-        None => Err(Error::Lost { kubeconfig, store }),
+    match tokens.get(SHARD_ADMIN) {
+        None => Err(Error::MissingToken { kubeconfig, store }),
         Some(token) if bool::from(hash_token(token).ct_eq(&stored)) => Ok(token.clone()),
-        Some(_) => Err(Error::Stale { kubeconfig, store }),
+        Some(_) => Err(Error::StaleToken { kubeconfig, store }),
     }
 }
 
@@ -238,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_kubeconfig_is_refused() {
+    fn rejects_missing_or_invalid_kubeconfig() {
         let dir = tempfile::tempdir().unwrap();
         let first = Accounts::load(files(dir.path()), false).unwrap();
         let load = || {
@@ -247,18 +251,18 @@ mod tests {
                 .map(|e| e.to_string())
                 .unwrap_or_default()
         };
-        // Nothing is there before the accounts are written, however often a start is refused.
+        // Loading writes no files, so a failed start leaves nothing behind.
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
         assert_eq!(load(), "");
         first.write("https://x", b"PEM").unwrap();
         assert_eq!(load(), "");
         let path = dir.path().join("admin.kubeconfig");
         std::fs::rename(&path, dir.path().join("moved")).unwrap();
-        assert!(load().contains("holds no token of shard-admin"));
+        assert!(load().contains("has no token for shard-admin"));
         std::fs::rename(dir.path().join("moved"), &path).unwrap();
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(&path, text.replace(&first.accounts[0].token, "other")).unwrap();
-        assert!(load().contains("is not valid any more"));
+        assert!(load().contains("is no longer valid"));
         std::fs::write(&path, "{").unwrap();
         assert!(load().contains("is not a kubeconfig"));
     }

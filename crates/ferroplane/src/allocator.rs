@@ -1,21 +1,22 @@
-//! The allocator, and how its memory goes back to the system after a flood.
+//! The global allocator, and returning its memory to the OS after a load spike.
 //!
-//! What one thread frees of another's memory stays there until that thread looks, and it only looks
-//! while it allocates. So each thread looks before it goes to sleep.
+//! Memory that is freed by another thread is only reclaimed when the owning thread collects it,
+//! which normally only happens during allocation. Each thread therefore also collects before it
+//! parks.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use fp_profile::heap::Sampled;
+use fp_profile::heap::SamplingAllocator;
 use mimalloc::MiMalloc;
 
 #[global_allocator]
-static ALLOCATOR: Sampled<MiMalloc> = Sampled(MiMalloc);
+static ALLOCATOR: SamplingAllocator<MiMalloc> = SamplingAllocator(MiMalloc);
 
-/// How often a thread looks.
+/// The minimum time between collections on a thread.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How often it also gives back pages that it would otherwise keep for later.
-const THOROUGH_INTERVAL: Duration = Duration::from_secs(5);
+/// The minimum time between forced collections, which also release pages cached for reuse.
+const FORCE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[expect(unsafe_code, reason = "the crate `mimalloc` has no function for this")]
 mod ffi {
@@ -26,20 +27,20 @@ mod ffi {
 }
 
 thread_local! {
-    static LOOKED: Cell<Option<Instant>> = const { Cell::new(None) };
-    static LOOKED_THOROUGHLY: Cell<Option<Instant>> = const { Cell::new(None) };
+    static LAST_COLLECT: Cell<Option<Instant>> = const { Cell::new(None) };
+    static LAST_FORCED_COLLECT: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Gives back what the calling thread does not need. Meant to be called often.
-pub fn tidy() {
+/// Releases the calling thread's unused memory. This is rate-limited, so it can be called often.
+pub fn collect() {
     let now = Instant::now();
-    let is_due = |looked: Option<Instant>, interval| looked.is_none_or(|at| now - at >= interval);
-    if is_due(LOOKED.get(), INTERVAL) {
-        let thoroughly = is_due(LOOKED_THOROUGHLY.get(), THOROUGH_INTERVAL);
-        if thoroughly {
-            LOOKED_THOROUGHLY.set(Some(now));
+    let is_due = |last: Option<Instant>, interval| last.is_none_or(|at| now - at >= interval);
+    if is_due(LAST_COLLECT.get(), INTERVAL) {
+        let force = is_due(LAST_FORCED_COLLECT.get(), FORCE_INTERVAL);
+        if force {
+            LAST_FORCED_COLLECT.set(Some(now));
         }
-        LOOKED.set(Some(now));
-        ffi::mi_collect(thoroughly);
+        LAST_COLLECT.set(Some(now));
+        ffi::mi_collect(force);
     }
 }

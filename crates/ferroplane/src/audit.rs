@@ -1,4 +1,4 @@
-//! From the `--audit-*` flags to an auditor and its backends.
+//! Builds the auditor and its backends from the `--audit-*` flags.
 
 mod kubeconfig;
 
@@ -14,7 +14,7 @@ use fp_audit::sink::{self, Batching, Mode};
 use fp_audit::webhook::Webhook;
 use fp_audit::{Auditor, Policy, Sink, Stage};
 
-use crate::flags::{Error, Given};
+use crate::flags::{Args, Error};
 
 #[derive(Clone, Debug)]
 pub struct AuditOptions {
@@ -25,25 +25,29 @@ pub struct AuditOptions {
 }
 
 impl AuditOptions {
-    /// As in Kubernetes, nothing is audited without both a policy and a backend.
-    pub fn from_flags(
-        given: &Given<'_>,
-        warnings: &mut Vec<String>,
-    ) -> Result<Option<Self>, Error> {
-        let (of_log, of_webhook) = (sink_config(given, "log")?, sink_config(given, "webhook")?);
-        let log = log_config(given)?.map(|config| (of_log, config));
-        let webhook = given.set("audit-webhook-config-file").map(|file| (of_webhook, file.into()));
-        let old_name =
-            given.duration("audit-webhook-batch-initial-backoff", Duration::from_secs(10))?;
-        let webhook_backoff = given.duration("audit-webhook-initial-backoff", old_name)?;
-        let missing = match (given.set("audit-policy-file"), log.is_some() || webhook.is_some()) {
-            (Some(file), true) => {
-                return Ok(Some(Self { policy_file: file.into(), log, webhook, webhook_backoff }));
-            }
-            (None, false) => return Ok(None),
-            (None, true) => "--audit-policy-file",
-            (Some(_), false) => "--audit-log-path or --audit-webhook-config-file",
-        };
+    /// Parses the audit flags. As in Kubernetes, auditing requires both a policy and a backend.
+    pub fn from_flags(args: &Args<'_>, warnings: &mut Vec<String>) -> Result<Option<Self>, Error> {
+        let (log_sink, webhook_sink) = (sink_config(args, "log")?, sink_config(args, "webhook")?);
+        let log = log_config(args)?.map(|config| (log_sink, config));
+        let webhook =
+            args.non_empty("audit-webhook-config-file").map(|file| (webhook_sink, file.into()));
+        let deprecated_backoff =
+            args.duration("audit-webhook-batch-initial-backoff", Duration::from_secs(10))?;
+        let webhook_backoff = args.duration("audit-webhook-initial-backoff", deprecated_backoff)?;
+        let missing =
+            match (args.non_empty("audit-policy-file"), log.is_some() || webhook.is_some()) {
+                (Some(file), true) => {
+                    return Ok(Some(Self {
+                        policy_file: file.into(),
+                        log,
+                        webhook,
+                        webhook_backoff,
+                    }));
+                }
+                (None, false) => return Ok(None),
+                (None, true) => "--audit-policy-file",
+                (Some(_), false) => "--audit-log-path or --audit-webhook-config-file",
+            };
         warnings.push(format!("no audit events are recorded without {missing}"));
         Ok(None)
     }
@@ -81,38 +85,39 @@ impl AuditOptions {
     }
 }
 
-fn log_config(given: &Given<'_>) -> Result<Option<file::Config>, Error> {
-    let Some(path) = given.set("audit-log-path") else { return Ok(None) };
+fn log_config(args: &Args<'_>) -> Result<Option<file::Config>, Error> {
+    let Some(path) = args.non_empty("audit-log-path") else { return Ok(None) };
     Ok(Some(file::Config {
         path: path.into(),
-        is_legacy: match given.set("audit-log-format") {
+        is_legacy: match args.non_empty("audit-log-format") {
             None | Some("json") => false,
             Some("legacy") => true,
             Some(other) => {
                 return Err(Error::value("audit-log-format", other, "is not json or legacy"));
             }
         },
-        bytes_max: u64::from(given.parsed::<u32>("audit-log-maxsize")?) << 20,
+        bytes_max: u64::from(args.parsed::<u32>("audit-log-maxsize")?) << 20,
         retention: Retention {
-            n_max: given.parsed("audit-log-maxbackup")?,
-            days_max: given.parsed("audit-log-maxage")?,
-            compress: given.bool("audit-log-compress", false)?,
+            n_max: args.parsed("audit-log-maxbackup")?,
+            days_max: args.parsed("audit-log-maxage")?,
+            compress: args.bool("audit-log-compress", false)?,
         },
     }))
 }
 
-/// Reads the flags that both backends have.
-fn sink_config(given: &Given<'_>, backend: &str) -> Result<sink::Config, Error> {
+/// Parses the flags that both backends have in common.
+fn sink_config(args: &Args<'_>, backend: &str) -> Result<sink::Config, Error> {
     let flag = |suffix: &str| format!("audit-{backend}-{suffix}");
-    if let Some(other) = given.set(&flag("version")).filter(|version| *version != API_VERSION) {
+    if let Some(other) = args.non_empty(&flag("version")).filter(|version| *version != API_VERSION)
+    {
         return Err(Error::value(&flag("version"), other, format!("is not {API_VERSION}")));
     }
-    let truncates = given.bool(&flag("truncate-enabled"), false)?;
+    let truncates = args.bool(&flag("truncate-enabled"), false)?;
     Ok(sink::Config {
-        mode: match given.or_default(&flag("mode")) {
+        mode: match args.or_default(&flag("mode")) {
             "blocking" => Mode::Blocking,
             "blocking-strict" => Mode::BlockingStrict,
-            "batch" => Mode::Batch(batching(given, backend)?),
+            "batch" => Mode::Batch(batching(args, backend)?),
             other => {
                 return Err(Error::value(
                     &flag("mode"),
@@ -122,31 +127,31 @@ fn sink_config(given: &Given<'_>, backend: &str) -> Result<sink::Config, Error> 
             }
         },
         event_bytes_max: if truncates {
-            given.parsed(&flag("truncate-max-event-size"))?
+            args.parsed(&flag("truncate-max-event-size"))?
         } else {
             usize::MAX
         },
-        batch_bytes_max: given.parsed(&flag("truncate-max-batch-size"))?,
+        batch_bytes_max: args.parsed(&flag("truncate-max-batch-size"))?,
     })
 }
 
-fn batching(given: &Given<'_>, backend: &str) -> Result<Batching, Error> {
+fn batching(args: &Args<'_>, backend: &str) -> Result<Batching, Error> {
     let flag = |suffix: &str| format!("audit-{backend}-batch-{suffix}");
     let is_webhook = backend == "webhook";
     let mut batching = Batching {
-        buffer_size: given.parsed::<NonZeroUsize>(&flag("buffer-size"))?.get(),
-        max_size: given.parsed::<NonZeroUsize>(&flag("max-size"))?.get(),
-        max_wait: given
+        buffer_size: args.parsed::<NonZeroUsize>(&flag("buffer-size"))?.get(),
+        max_size: args.parsed::<NonZeroUsize>(&flag("max-size"))?.get(),
+        max_wait: args
             .duration(&flag("max-wait"), Duration::from_secs(if is_webhook { 30 } else { 0 }))?,
         throttle_interval: Duration::ZERO,
         throttle_burst: 0,
     };
-    if given.bool(&flag("throttle-enable"), is_webhook)? {
-        let qps: f64 = given.parsed(&flag("throttle-qps"))?;
+    if args.bool(&flag("throttle-enable"), is_webhook)? {
+        let qps: f64 = args.parsed(&flag("throttle-qps"))?;
         batching.throttle_interval = Duration::try_from_secs_f64(qps.recip()).map_err(|_| {
             Error::value(&flag("throttle-qps"), qps.to_string(), "must be positive")
         })?;
-        batching.throttle_burst = given.parsed::<NonZeroU32>(&flag("throttle-burst"))?.get();
+        batching.throttle_burst = args.parsed::<NonZeroU32>(&flag("throttle-burst"))?.get();
     }
     Ok(batching)
 }

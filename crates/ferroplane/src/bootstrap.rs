@@ -1,34 +1,38 @@
-//! Brings the store's content to what a server needs: runs fp-kcp's plan until nothing is left.
+//! Creates the objects that a server needs, by executing fp-kcp's bootstrap plan until it is empty.
 
 use std::time::Duration;
 
 use fp_base::{ClusterName, ClusterScope, Gr, Gvr};
-use fp_kcp::bootstrap::{self, Config, Level, Write, WriteKind};
+use fp_kcp::bootstrap::{self, BootstrapWrite, Config, Level, WriteKind};
 use fp_kcp::names::system;
 use fp_object::Object;
 use fp_object::status::Status;
-use fp_verbs::local::At;
-use fp_verbs::{LocalClient, Resolved};
+use fp_verbs::local::ObjectRef;
+use fp_verbs::{LocalClient, Resolution};
 use futures_util::future::join_all;
 use tracing::debug;
 
-use crate::content::Content;
+use crate::object_reader::ObjectReader;
 
-/// How long a level waits for what it needs to be served.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How often it looks. The controllers that make it served run beside.
-const POLL: Duration = Duration::from_millis(2);
-/// A wait of so long is told in an Event, which also shows whether the store still takes writes:
-/// the controllers that are waited for may be what a full disk has stopped.
-const TELL_AFTER: Duration = Duration::from_secs(4);
-/// Plans are made again after conflicts; more often than this is a fault.
+/// How long a level waits for its required resources to be served.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often to check whether a resource is served. The controllers that provide it run
+/// concurrently.
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How often a continuing wait is reported in an Event. This also checks that the store still
+/// accepts writes, since a full disk may be what has stalled the controllers.
+const REPORT_INTERVAL: Duration = Duration::from_secs(4);
+/// The maximum number of times to plan again after conflicts.
 const ROUNDS_MAX: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("bootstrap level {level}: {resource} in {cluster} is not served")]
     NotServed { level: &'static str, cluster: ClusterName, resource: Gr },
-    #[error("bootstrap level {level}: write {resource} {name} in {cluster}{}", advice(source))]
+    #[error(
+        "bootstrap level {level}: cannot write {resource} {name} in {cluster}{}",
+        advice(source)
+    )]
     Write {
         level: &'static str,
         cluster: ClusterName,
@@ -36,23 +40,27 @@ pub enum Error {
         name: String,
         source: Box<Status>,
     },
-    #[error("bootstrap does not come to an end")]
-    Endless,
+    #[error("bootstrap did not converge")]
+    NotConverged,
 }
 
-/// What to do about a write that the store did not take.
+/// Returns advice to append to the error if the store failed a write.
 fn advice(status: &Status) -> &'static str {
     if status.code < 500 {
         return "";
     }
-    ": see that the store's disk works and has space (free some), then start again"
+    ": check the store's disk and free some space if it is full, then start again"
 }
 
 /// Runs levels until the plan is empty.
-pub async fn run(config: &Config, content: &Content, client: &LocalClient) -> Result<(), Error> {
+pub async fn run(
+    config: &Config,
+    reader: &ObjectReader,
+    client: &LocalClient,
+) -> Result<(), Error> {
     for _ in 0..ROUNDS_MAX {
         let levels = bootstrap::plan(config, &|cluster, gr, namespace, name| {
-            content.get(cluster, gr, namespace, name)
+            reader.get(cluster, gr, namespace, name)
         });
         if levels.is_empty() {
             return Ok(());
@@ -61,33 +69,34 @@ pub async fn run(config: &Config, content: &Content, client: &LocalClient) -> Re
             run_level(level, client).await?;
         }
     }
-    Err(Error::Endless)
+    Err(Error::NotConverged)
 }
 
-/// Waits until all that a bootstrap makes is there, whoever makes it.
-pub async fn completed(config: &Config, content: &Content) {
+/// Waits until all bootstrap objects exist, regardless of which server creates them.
+pub async fn wait_until_complete(config: &Config, reader: &ObjectReader) {
     loop {
-        let seen = content.0.revision();
-        if is_complete(config, content) {
+        let seen = reader.0.revision();
+        if is_complete(config, reader) {
             return;
         }
-        // Nothing is lost when the wait ends early: it only looks again.
-        let _ = content.0.wait_for(fp_base::Revision(seen.0 + 1), PATIENCE).await;
+        // A timeout is harmless, because the loop checks again.
+        let _ = reader.0.wait_for(fp_base::Revision(seen.0 + 1), WAIT_TIMEOUT).await;
     }
 }
 
-/// What a server would write otherwise than another (its own URLs, once it leads) does not count.
-fn is_complete(config: &Config, content: &Content) -> bool {
+/// Returns whether all bootstrap objects exist. Updates are ignored, because they only set this
+/// server's own URLs once it becomes the leader.
+fn is_complete(config: &Config, reader: &ObjectReader) -> bool {
     let levels = bootstrap::plan(config, &|cluster, gr, namespace, name| {
-        content.get(cluster, gr, namespace, name)
+        reader.get(cluster, gr, namespace, name)
     });
     levels.iter().flat_map(|l| &l.writes).all(|write| write.kind == WriteKind::Update)
 }
 
 async fn run_level(level: Level, client: &LocalClient) -> Result<(), Error> {
     debug!(level = level.name, writes = level.writes.len(), "bootstrap");
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    let mut told = tokio::time::Instant::now();
+    let deadline = tokio::time::Instant::now() + WAIT_TIMEOUT;
+    let mut last_report = tokio::time::Instant::now();
     for (cluster, resource) in level.needs {
         let scope = ClusterScope::One(cluster.clone());
         let is_served = || {
@@ -98,27 +107,29 @@ async fn run_level(level: Level, client: &LocalClient) -> Result<(), Error> {
                 None,
                 false,
             );
-            matches!(found, Resolved::Found(_))
+            matches!(found, Resolution::Found(_))
         };
         while !is_served() {
             if tokio::time::Instant::now() > deadline {
                 return Err(Error::NotServed { level: level.name, cluster, resource });
             }
-            if told.elapsed() > TELL_AFTER {
-                tell(client, level.name, &cluster, &resource).await?;
-                told = tokio::time::Instant::now();
+            if last_report.elapsed() > REPORT_INTERVAL {
+                report_waiting(client, level.name, &cluster, &resource).await?;
+                last_report = tokio::time::Instant::now();
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-    let writes = level.writes.iter().map(|write| async move { (write, act(client, write).await) });
+    let writes =
+        level.writes.iter().map(|write| async move { (write, execute(client, write).await) });
     for (write, outcome) in join_all(writes).await {
         match outcome {
-            // Somebody else was faster; the next plan sees what there is. What comes after needs
-            // it in memory, which a write of our own would have waited for and this read does.
+            // Another writer got there first. Later levels and the next plan need the object in the
+            // informer. A successful write would have waited for that, so wait with a consistent
+            // read instead.
             Err(status) if status.code == 409 => {
-                if let Err(status) = client.get(at(write)).await {
-                    debug!(level = level.name, %status, "read what another has written");
+                if let Err(status) = client.get(object_ref(write)).await {
+                    debug!(level = level.name, %status, "cannot read the object after a conflict");
                 }
             }
             Err(status) => {
@@ -138,8 +149,8 @@ async fn run_level(level: Level, client: &LocalClient) -> Result<(), Error> {
     Ok(())
 }
 
-/// Notes down what is waited for. Fails when the store takes no write.
-async fn tell(
+/// Creates an Event that describes the wait. Fails if the store does not accept writes.
+async fn report_waiting(
     client: &LocalClient,
     level: &'static str,
     cluster: &ClusterName,
@@ -164,19 +175,19 @@ async fn tell(
             name: "bootstrap".into(),
             source: Box::new(status),
         }),
-        // What else stands in the way of an Event does not end the wait.
+        // Other failures to create the Event do not abort the wait.
         Ok(_) | Err(_) => Ok(()),
     }
 }
 
-fn at(write: &Write) -> At<'_> {
+fn object_ref(write: &BootstrapWrite) -> ObjectRef<'_> {
     let meta =
         |key: &str| fp_object::meta::Meta::text(&write.object, &["metadata", key]).unwrap_or("");
     let (namespace, name) = (meta("namespace"), meta("name"));
-    At { cluster: &write.cluster, gvr: &write.gvr, namespace, name }
+    ObjectRef { cluster: &write.cluster, gvr: &write.gvr, namespace, name }
 }
 
-async fn act(client: &LocalClient, write: &Write) -> Result<Object, Status> {
+async fn execute(client: &LocalClient, write: &BootstrapWrite) -> Result<Object, Status> {
     let (cluster, gvr, object) = (&write.cluster, &write.gvr, write.object.clone());
     match write.kind {
         WriteKind::Create => client.create(cluster, gvr, object).await,
@@ -184,7 +195,7 @@ async fn act(client: &LocalClient, write: &Write) -> Result<Object, Status> {
         WriteKind::Status => {
             let status = object.get("status").cloned().unwrap_or_default();
             let patch = serde_json::json!({"status": status});
-            client.merge(at(write), fp_schema::Sub::Status, &patch).await
+            client.merge(object_ref(write), fp_schema::Subresource::Status, &patch).await
         }
     }
 }

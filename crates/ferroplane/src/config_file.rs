@@ -1,4 +1,4 @@
-//! Reads the YAML or JSON files that flags name.
+//! Reads the YAML or JSON configuration files that are passed in flags.
 
 use std::path::Path;
 
@@ -9,6 +9,6 @@ pub fn read<T: serde::de::DeserializeOwned>(file: &Path) -> Result<T> {
 }
 
 /// Reads a file that a configuration refers to.
-pub fn referenced(file: &Path) -> Result<Vec<u8>> {
-    std::fs::read(file).with_context(|| format!("read {}", file.display()))
+pub fn read_referenced(file: &Path) -> Result<Vec<u8>> {
+    std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))
 }

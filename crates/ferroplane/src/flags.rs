@@ -1,15 +1,15 @@
-//! The flags of `start`: kcp's names, each in one of three classes.
+//! The flags of `start`. They use kcp's names, and each is supported, ignored or rejected.
 
 mod table;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use fp_go::duration;
 
-pub use self::table::Kind;
-use self::table::Kind::{Bool, List, Value};
-use self::table::{Class, Flag, all};
+pub use self::table::FlagKind;
+use self::table::FlagKind::{Bool, List, Value};
+use self::table::{Flag, Support, all};
 
-/// The command line of `start`.
+/// Builds the `start` subcommand.
 pub fn command() -> Command {
     let args = all().map(|flag| {
         let mut arg = Arg::new(flag.name)
@@ -38,7 +38,7 @@ pub fn command() -> Command {
         .subcommand(Command::new("options").about("Prints every flag"))
 }
 
-impl Kind {
+impl FlagKind {
     fn value_name(self) -> &'static str {
         match self {
             Bool => "true|false",
@@ -55,14 +55,14 @@ fn help(flag: &Flag) -> String {
     }
 }
 
-/// The flags as given, read by name.
-pub struct Given<'a>(pub &'a ArgMatches);
+/// Typed access to the parsed flags by name.
+pub struct Args<'a>(pub &'a ArgMatches);
 
-/// A flag that cannot be used as it is given.
+/// An unsupported flag or invalid value.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("--{0} is not available in this version of Ferroplane")]
-    NotBuilt(&'static str),
+    Unsupported(&'static str),
     #[error("--{flag}={value}: {why}")]
     Value { flag: String, value: String, why: String },
 }
@@ -73,23 +73,24 @@ impl Error {
     }
 }
 
-impl Given<'_> {
-    /// The last value given.
+impl Args<'_> {
+    /// Returns the last value passed for a flag.
     pub fn text(&self, flag: &str) -> Option<&str> {
         self.0.get_many::<String>(flag)?.next_back().map(String::as_str)
     }
 
-    /// Like [`Given::text`]; an empty value counts as none.
-    pub fn set(&self, flag: &str) -> Option<&str> {
+    /// Like [`Args::text`], but treats an empty value as absent.
+    pub fn non_empty(&self, flag: &str) -> Option<&str> {
         self.text(flag).filter(|t| !t.is_empty())
     }
 
-    /// The value, or else the default that `--help` shows.
+    /// Returns the flag's value, or the default shown in `--help`.
     pub fn or_default(&self, flag: &str) -> &str {
-        self.set(flag).unwrap_or_else(|| all().find(|f| f.name == flag).map_or("", |f| f.default))
+        self.non_empty(flag)
+            .unwrap_or_else(|| all().find(|f| f.name == flag).map_or("", |f| f.default))
     }
 
-    /// A number whose default is the one that `--help` shows.
+    /// Parses a number, falling back to the default shown in `--help`.
     pub fn parsed<T: std::str::FromStr>(&self, flag: &str) -> Result<T, Error> {
         let text = self.or_default(flag);
         text.parse().map_err(|_| Error::value(flag, text, "is not a number in range"))
@@ -111,7 +112,7 @@ impl Given<'_> {
     }
 
     pub fn number<T: std::str::FromStr>(&self, flag: &str, default: T) -> Result<T, Error> {
-        match self.set(flag) {
+        match self.non_empty(flag) {
             None => Ok(default),
             Some(text) => {
                 text.parse().map_err(|_| Error::value(flag, text, "is not a number in range"))
@@ -124,25 +125,26 @@ impl Given<'_> {
         flag: &str,
         default: std::time::Duration,
     ) -> Result<std::time::Duration, Error> {
-        match self.set(flag) {
+        match self.non_empty(flag) {
             None => Ok(default),
-            Some(text) => duration::parse_positive(text).ok_or_else(|| {
+            Some(text) => duration::parse_non_negative(text).ok_or_else(|| {
                 Error::value(flag, text, "is not a duration such as 1h30m, 45s or 500ms")
             }),
         }
     }
 
-    /// The warning lines of accepted flags, or the first refusal.
-    pub fn check_classes(&self) -> Result<Vec<String>, Error> {
+    /// Returns a warning for each ignored flag, or an error for the first unsupported one.
+    pub fn check_supported(&self) -> Result<Vec<String>, Error> {
         let mut warnings = Vec::new();
         for flag in all() {
             let Some(value) = self.text(flag.name) else { continue };
-            match flag.class {
-                Class::Acts => {}
-                Class::NoMeaning => warnings.push(format!("--{} has no effect here", flag.name)),
-                // kcp's own defaults may be spelled out.
-                Class::Refused if value.is_empty() || (flag.kind == Bool && value == "false") => {}
-                Class::Refused => return Err(Error::NotBuilt(flag.name)),
+            match flag.support {
+                Support::Supported => {}
+                Support::Ignored => warnings.push(format!("--{} has no effect here", flag.name)),
+                // Explicitly passing kcp's default value is allowed.
+                Support::Unsupported
+                    if value.is_empty() || (flag.kind == Bool && value == "false") => {}
+                Support::Unsupported => return Err(Error::Unsupported(flag.name)),
             }
         }
         Ok(warnings)
@@ -158,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn forms() {
+    fn parses_all_flag_forms() {
         let m = parse(&[
             "--root-directory=/x",
             "--secure-port",
@@ -169,29 +171,29 @@ mod tests {
             "--feature-gates",
             "C=true",
         ]);
-        let given = Given(&m);
-        assert_eq!(given.text("root-directory"), Some("/x"));
-        assert_eq!(given.number("secure-port", 6443u16), Ok(0));
-        assert_eq!(given.text("v"), Some("4"));
-        assert_eq!(given.bool("run-controllers", true), Ok(false));
-        assert_eq!(given.bool("anonymous-auth", true), Ok(true));
-        assert_eq!(given.list("feature-gates").unwrap(), ["A=true", "B=false", "C=true"]);
+        let flags = Args(&m);
+        assert_eq!(flags.text("root-directory"), Some("/x"));
+        assert_eq!(flags.number("secure-port", 6443u16), Ok(0));
+        assert_eq!(flags.text("v"), Some("4"));
+        assert_eq!(flags.bool("run-controllers", true), Ok(false));
+        assert_eq!(flags.bool("anonymous-auth", true), Ok(true));
+        assert_eq!(flags.list("feature-gates").unwrap(), ["A=true", "B=false", "C=true"]);
         let m = parse(&["--experimental-bind-free-port", "-v", "3"]);
-        assert_eq!(Given(&m).bool("experimental-bind-free-port", false), Ok(true));
+        assert_eq!(Args(&m).bool("experimental-bind-free-port", false), Ok(true));
     }
 
     #[test]
-    fn classes() {
+    fn reports_ignored_and_unsupported_flags() {
         let m = parse(&["--embedded-etcd-client-port=1"]);
         assert_eq!(
-            Given(&m).check_classes().unwrap(),
+            Args(&m).check_supported().unwrap(),
             ["--embedded-etcd-client-port has no effect here",]
         );
         let m = parse(&["--oidc-issuer-url=https://x"]);
-        let refused = Given(&m).check_classes().unwrap_err().to_string();
-        assert_eq!(refused, "--oidc-issuer-url is not available in this version of Ferroplane");
+        let error = Args(&m).check_supported().unwrap_err().to_string();
+        assert_eq!(error, "--oidc-issuer-url is not available in this version of Ferroplane");
         let m = parse(&["--enable-bootstrap-token-auth=false"]);
-        assert_eq!(Given(&m).check_classes(), Ok(vec![]));
+        assert_eq!(Args(&m).check_supported(), Ok(vec![]));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use fp_front::{Ended, FrontOptions, systemd};
+use fp_front::{ExitReason, FrontOptions, systemd};
 use fp_go::duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::info;
@@ -18,45 +18,51 @@ pub fn command() -> Command {
         Arg::new(name).long(name).default_value(default).help(help)
     };
     Command::new("front")
-        .about("Owns the public port of two servers and copies bytes to the live one")
-        .arg(flag("listen-address", "127.0.0.1:6443", "The public address"))
+        .about("Listens on the public port and forwards connections to the live slot")
+        .arg(flag("listen-address", "127.0.0.1:6443", "The public address to listen on"))
         .arg(Arg::new("state-directory").long("state-directory").required(true).help(
-            "The folder of the slot file, the lock and the control socket; one front at a time",
+            "The directory for the slot file, lock and control socket. Only one front can use \
+             it at a time",
         ))
         .arg(
-            flag("connections", "20000", "Connections at once, where file descriptors suffice")
-                .value_parser(clap::value_parser!(u32).range(1..)),
+            flag(
+                "connections",
+                "20000",
+                "The maximum number of concurrent connections, subject to the file descriptor \
+                 limit",
+            )
+            .value_parser(clap::value_parser!(u32).range(1..)),
         )
         .arg(flag(
             "drain-timeout",
             "60s",
-            "How long connections may go on after the front was stopped or replaced",
+            "How long connections may stay open after the front is stopped or replaced",
         ))
         .arg(
             Arg::new("fail-over")
                 .long("fail-over")
                 .action(ArgAction::SetTrue)
-                .help("Makes the standby live when the live slot refuses a connection"),
+                .help("Switch to the standby if the live slot refuses a connection"),
         )
         .arg(
             Arg::new("take")
                 .long("take")
                 .action(ArgAction::SetTrue)
-                .help("Replaces the front that runs in the folder, if one does"),
+                .help("Take over from a front that is already running in the state directory"),
         )
         .subcommands(tools::commands())
         .subcommand_negates_reqs(true)
         .args_conflicts_with_subcommands(true)
 }
 
-/// Runs until it is told to stop or another front has taken its sockets.
-pub fn run(given: &ArgMatches) -> Result<()> {
-    let options = options(given)?;
+/// Runs the front until it receives a stop signal or another front takes over its sockets.
+pub fn run(args: &ArgMatches) -> Result<()> {
+    let options = options(args)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .context("start threads")?;
-    let ended = runtime.block_on(async {
+    let exit_reason = runtime.block_on(async {
         let mut term = signal(SignalKind::terminate()).context("listen for SIGTERM")?;
         let mut interrupt = signal(SignalKind::interrupt()).context("listen for SIGINT")?;
         let stop = async {
@@ -64,28 +70,30 @@ pub fn run(given: &ArgMatches) -> Result<()> {
         };
         fp_front::run(options, stop).await.context("front")
     })?;
-    match ended {
-        Ended::Stopped => info!("stopped"),
-        Ended::HandedOver => info!("another front has taken over"),
+    match exit_reason {
+        ExitReason::Stopped => info!("stopped"),
+        ExitReason::HandedOver => info!("another front has taken over"),
     }
     Ok(())
 }
 
-fn options(given: &ArgMatches) -> Result<FrontOptions> {
-    let text = |name: &str| given.get_one::<String>(name).map_or("", String::as_str);
+fn options(args: &ArgMatches) -> Result<FrontOptions> {
+    let text = |name: &str| args.get_one::<String>(name).map_or("", String::as_str);
     let listen: SocketAddr = text("listen-address")
         .parse()
         .with_context(|| format!("--listen-address: {:?}", text("listen-address")))?;
-    let drain: Duration = duration::parse_positive(text("drain-timeout"))
-        .with_context(|| format!("--drain-timeout: {:?} is no duration", text("drain-timeout")))?;
+    let drain: Duration =
+        duration::parse_non_negative(text("drain-timeout")).with_context(|| {
+            format!("--drain-timeout: {:?} is not a duration", text("drain-timeout"))
+        })?;
     Ok(FrontOptions {
-        fail_over: given.get_flag("fail-over"),
+        fail_over: args.get_flag("fail-over"),
         listen,
-        folder: PathBuf::from(text("state-directory")),
-        connections: given.get_one::<u32>("connections").copied().unwrap_or_default(),
+        dir: PathBuf::from(text("state-directory")),
+        connections: args.get_one::<u32>("connections").copied().unwrap_or_default(),
         drain,
-        take: given.get_flag("take"),
-        inherited: systemd::inherited().context("the socket that systemd passed")?,
+        take: args.get_flag("take"),
+        inherited: systemd::inherited().context("cannot use the socket passed by systemd")?,
         notify: systemd::Notify::from_env(),
     })
 }

@@ -1,5 +1,5 @@
-//! Service account issuer discovery: the public halves of the service account keys as the OpenID
-//! documents that relying parties read (`kubernetes/pkg/serviceaccount/openidmetadata.go`).
+//! Service account issuer discovery. Publishes the public service account keys as OpenID documents
+//! for relying parties (`kubernetes/pkg/serviceaccount/openidmetadata.go`).
 
 use aws_lc_rs::digest::{SHA256, digest};
 use base64::Engine;
@@ -13,19 +13,22 @@ use x509_parser::prelude::FromDer;
 use x509_parser::public_key::PublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
-/// kcp's issuer where no flag names one (`pkg/server/options/options.go`).
+/// kcp's default issuer (`pkg/server/options/options.go`).
 const ISSUER: &str = "https://kcp.default.svc";
 
-/// A public key as DER `SubjectPublicKeyInfo`, of a sort that can be told as a JSON Web Key.
+/// A public key in DER `SubjectPublicKeyInfo` form that can be represented as a JSON Web Key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Key(Vec<u8>);
+pub struct ServiceAccountKey(Vec<u8>);
 
-/// The keys of a PEM file; blocks that hold none are passed over.
-pub fn keys(pem: &[u8]) -> Vec<Key> {
-    Pem::iter_from_buffer(pem).filter_map(Result::ok).filter_map(|block| key(&block)).collect()
+/// Extracts the public keys from a PEM file, skipping blocks that contain none.
+pub fn parse_keys(pem: &[u8]) -> Vec<ServiceAccountKey> {
+    Pem::iter_from_buffer(pem)
+        .filter_map(Result::ok)
+        .filter_map(|block| parse_key(&block))
+        .collect()
 }
 
-fn key(block: &Pem) -> Option<Key> {
+fn parse_key(block: &Pem) -> Option<ServiceAccountKey> {
     let der = block.contents.as_slice();
     let public = match block.label.as_str() {
         "EC PRIVATE KEY" | "RSA PRIVATE KEY" | "PRIVATE KEY" => {
@@ -39,12 +42,13 @@ fn key(block: &Pem) -> Option<Key> {
         }
         _ => return None,
     };
-    let key = Key(public);
+    let key = ServiceAccountKey(public);
     key.web_key().is_some().then_some(key)
 }
 
-impl Key {
-    /// As `golang.org/go-jose` writes it, `kid` being the hash that Kubernetes names keys by.
+impl ServiceAccountKey {
+    /// Encodes the key like `golang.org/go-jose`. `kid` is the hash that Kubernetes uses as the key
+    /// ID.
     fn web_key(&self) -> Option<Value> {
         let (_, info) = SubjectPublicKeyInfo::from_der(&self.0).ok()?;
         let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
@@ -74,16 +78,16 @@ impl Key {
     }
 }
 
-/// A DER integer without the zero byte that keeps it positive.
+/// Strips the leading zero bytes that keep a DER integer positive.
 fn unsigned(integer: &[u8]) -> &[u8] {
     let zeros = integer.iter().take_while(|b| **b == 0).count();
     &integer[zeros..]
 }
 
-/// The documents; `None` without a key, when there is nothing to discover.
-pub fn documents(keys: &[Key], external_address: &str) -> Option<fp_http::OpenId> {
+/// Builds the discovery documents. Returns `None` if there are no keys.
+pub fn documents(keys: &[ServiceAccountKey], external_address: &str) -> Option<fp_http::OpenId> {
     let mut web_keys: Vec<Value> = Vec::new();
-    for key in keys.iter().filter_map(Key::web_key) {
+    for key in keys.iter().filter_map(ServiceAccountKey::web_key) {
         if !web_keys.contains(&key) {
             web_keys.push(key);
         }
@@ -114,8 +118,8 @@ mod tests {
         -----END PUBLIC KEY-----\n";
 
     #[test]
-    fn a_public_key_is_told() {
-        let documents = documents(&keys(PUBLIC.as_bytes()), "kcp.example.com:6443").unwrap();
+    fn publishes_public_key() {
+        let documents = documents(&parse_keys(PUBLIC.as_bytes()), "kcp.example.com:6443").unwrap();
         expect_test::expect![[r#"
             {
               "id_token_signing_alg_values_supported": [
@@ -147,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_the_same_from_either_half() {
+    fn private_and_public_pem_yield_same_key() {
         let pair = KeyPair::generate().unwrap();
         let both = format!("{}{}", pair.serialize_pem(), pair.public_key_pem());
-        let found = keys(both.as_bytes());
+        let found = parse_keys(both.as_bytes());
         assert_eq!(found.len(), 2);
         assert_eq!(found[0], found[1]);
-        let told = documents(&found, "localhost").unwrap().keys;
-        assert_eq!(told["keys"].as_array().map(Vec::len), Some(1));
-        assert!(documents(&keys(b"not a key"), "localhost").is_none());
+        let key_set = documents(&found, "localhost").unwrap().keys;
+        assert_eq!(key_set["keys"].as_array().map(Vec::len), Some(1));
+        assert!(documents(&parse_keys(b"not a key"), "localhost").is_none());
     }
 }

@@ -1,4 +1,4 @@
-//! Key files: the serving pair and the service account key.
+//! Key files: the serving certificate and key, and the service account key.
 
 mod serving;
 
@@ -9,80 +9,82 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::issuer::{self, Key};
-use crate::root_dir::{self, read_if_there, write_atomically};
+use crate::issuer::{self, ServiceAccountKey};
+use crate::root_dir::{self, read_if_exists, write_atomically};
 
-pub use serving::serving_pair;
+pub use serving::load_or_create_serving_cert;
 
-/// How long a line of a PEM file is.
 const PEM_LINE_LEN: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("read {path}")]
+    #[error("cannot read {path}")]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("{path} is there without {other}; put it back or remove both")]
-    Half { path: PathBuf, other: PathBuf },
-    #[error("{path} holds no private or public key in PEM form (RSA or ECDSA)")]
+    #[error("{path} exists but {other} is missing; restore it or remove both")]
+    MissingKeyFile { path: PathBuf, other: PathBuf },
+    #[error("{path} contains no private or public key in PEM format (RSA or ECDSA)")]
     NoKey { path: PathBuf },
-    #[error("make a certificate")]
-    Make(#[from] rcgen::Error),
-    #[error("make a key: the random source failed")]
+    #[error("cannot create a certificate")]
+    Certificate(#[from] rcgen::Error),
+    #[error("cannot generate a key: the random source failed")]
     Generate(#[source] aws_lc_rs::error::Unspecified),
     #[error(transparent)]
     Write(#[from] root_dir::Error),
 }
 
-/// A serving pair, PEM. `certificate` ends with the CA that signed it.
-pub struct Pair {
+/// A serving certificate and key in PEM format. `certificate` ends with the CA that signed it.
+pub struct CertAndKey {
     pub certificate: Vec<u8>,
     pub key: Vec<u8>,
 }
 
-/// Reads a pair of files.
-pub fn read_pair(certificate: &Path, key: &Path) -> Result<Pair, Error> {
+/// Reads a certificate and its key from files.
+pub fn read_cert_and_key(certificate: &Path, key: &Path) -> Result<CertAndKey, Error> {
     let read = |path: &Path| {
         std::fs::read(path).map_err(|source| Error::Read { path: path.to_owned(), source })
     };
-    Ok(Pair { certificate: read(certificate)?, key: read(key)? })
+    Ok(CertAndKey { certificate: read(certificate)?, key: read(key)? })
 }
 
-/// `sa.key` of the root directory, made (ECDSA P-256) when it is not there, or the keys that
-/// flags name: read and checked. Tokens come later.
-pub fn service_account_keys(root: Option<&Path>, given: &[PathBuf]) -> Result<Vec<Key>, Error> {
-    if given.is_empty()
+/// Loads and validates the service account keys in `paths`. If there are none, uses `sa.key` in the
+/// root directory, generating an ECDSA P-256 key if necessary. Tokens are not implemented yet.
+pub fn service_account_keys(
+    root: Option<&Path>,
+    paths: &[PathBuf],
+) -> Result<Vec<ServiceAccountKey>, Error> {
+    if paths.is_empty()
         && let Some(root) = root
     {
         let path = root.join("sa.key");
         let read =
-            read_if_there(&path).map_err(|source| Error::Read { path: path.clone(), source })?;
+            read_if_exists(&path).map_err(|source| Error::Read { path: path.clone(), source })?;
         let content = match read {
             Some(content) => content,
             None => {
-                let made = make_key()?.into_bytes();
-                write_atomically(&path, &made, 0o600)?;
-                made
+                let generated = generate_key()?.into_bytes();
+                write_atomically(&path, &generated, 0o600)?;
+                generated
             }
         };
-        return keys_of(&path, &content);
+        return parse_key_file(&path, &content);
     }
     let mut keys = Vec::new();
-    for path in given {
+    for path in paths {
         let content =
             std::fs::read(path).map_err(|source| Error::Read { path: path.clone(), source })?;
-        keys.extend(keys_of(path, &content)?);
+        keys.extend(parse_key_file(path, &content)?);
     }
     Ok(keys)
 }
 
-fn keys_of(path: &Path, content: &[u8]) -> Result<Vec<Key>, Error> {
-    let keys = issuer::keys(content);
+fn parse_key_file(path: &Path, content: &[u8]) -> Result<Vec<ServiceAccountKey>, Error> {
+    let keys = issuer::parse_keys(content);
     if keys.is_empty() { Err(Error::NoKey { path: path.to_owned() }) } else { Ok(keys) }
 }
 
-/// An ECDSA key in the form of RFC 5915: of a PKCS #8 file, Kubernetes' `keyutil` reads the public
-/// half of an RSA key only, and a Go kcp would not start with ours.
-fn make_key() -> Result<String, Error> {
+/// Generates an ECDSA key in RFC 5915 format. Go kcp would not start with a PKCS #8 file, because
+/// Kubernetes' `keyutil` only extracts the public key from one if it is RSA.
+fn generate_key() -> Result<String, Error> {
     let pair = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).map_err(Error::Generate)?;
     let der: EcPrivateKeyRfc5915Der = pair.private_key().as_der().map_err(Error::Generate)?;
     let text = STANDARD.encode(der.as_ref());
@@ -103,10 +105,10 @@ mod tests {
     fn service_account_keys_are_checked() {
         let dir = tempfile::tempdir().unwrap();
         service_account_keys(Some(dir.path()), &[]).unwrap();
-        let made = std::fs::read(dir.path().join("sa.key")).unwrap();
-        assert!(made.starts_with(b"-----BEGIN EC PRIVATE KEY-----\nM"));
+        let generated = std::fs::read(dir.path().join("sa.key")).unwrap();
+        assert!(generated.starts_with(b"-----BEGIN EC PRIVATE KEY-----\nM"));
         service_account_keys(Some(dir.path()), &[]).unwrap();
-        assert_eq!(std::fs::read(dir.path().join("sa.key")).unwrap(), made);
+        assert_eq!(std::fs::read(dir.path().join("sa.key")).unwrap(), generated);
         std::fs::write(dir.path().join("sa.key"), "not a key").unwrap();
         assert!(matches!(service_account_keys(Some(dir.path()), &[]), Err(Error::NoKey { .. })));
     }

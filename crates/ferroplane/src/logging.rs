@@ -1,4 +1,4 @@
-//! Log lines as Kubernetes prints them: klog's text form, or JSON lines.
+//! Log output in Kubernetes' formats: klog text or JSON lines.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -15,33 +15,33 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// How much is logged and how.
+/// The log format and verbosity.
 pub struct Config {
     pub json: bool,
-    /// `-v`: 0 and 1 are warnings, 2 information, 3 every request, 4 and 5 debugging, more is
-    /// everything.
+    /// The `-v` level. 0 and 1 log warnings, 2 adds info, 3 all requests, 4 and 5 debug messages,
+    /// and higher levels log everything.
     pub verbosity: u8,
-    /// A person reads the terminal: only warnings, unless `-v` was given.
+    /// Only log warnings. Used on an interactive terminal, unless `-v` is set.
     pub quiet: bool,
 }
 
-/// Sets the process's logger. Called once.
+/// Installs the global logger. Must only be called once.
 pub fn init(config: &Config) {
     init_with_tracer(config, None);
 }
 
-/// The same, and sends spans to a tracer. Without one, no spans are created.
+/// Like [`init`], but also sends spans to a tracer. Without a tracer, no spans are created.
 pub fn init_with_tracer(config: &Config, tracer: Option<SdkTracer>) {
-    let most = match config.verbosity {
+    let max_level = match config.verbosity {
         _ if config.quiet => Level::WARN,
         0 | 1 => Level::WARN,
         2 | 3 => Level::INFO,
         4 | 5 => Level::DEBUG,
         _ => Level::TRACE,
     };
-    let layer = Lines {
+    let layer = LogLayer {
         json: config.json,
-        most,
+        max_level,
         all_requests: config.verbosity >= 3,
         spans: tracer.is_some(),
     };
@@ -51,76 +51,77 @@ pub fn init_with_tracer(config: &Config, tracer: Option<SdkTracer>) {
     tracing_subscriber::registry().with(spans).with(layer).init();
 }
 
-/// Lines that are held are let go when there are so many bytes of them.
-const HELD_BYTES_MAX: usize = 64 << 10;
+/// The buffer size above which buffering stops and the lines are printed.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
 
-/// What a start has logged so far, while lines are held.
-static HELD: LazyLock<Mutex<Option<Vec<u8>>>> = LazyLock::new(Mutex::default);
+/// The lines logged during startup, or `None` if output is not being buffered.
+static BUFFER: LazyLock<Mutex<Option<Vec<u8>>>> = LazyLock::new(Mutex::default);
 
-/// From now on lines are kept back, until [`release`] prints them or [`discard`] forgets them: a
-/// start that is refused says one line, the refusal.
-pub fn hold() {
-    HELD.lock().get_or_insert_default();
+/// Buffers log lines until [`stop_buffering`] or [`discard_buffer`] is called, so that a failed
+/// start only prints its error.
+pub fn start_buffering() {
+    BUFFER.lock().get_or_insert_default();
 }
 
-/// Prints what was held, and every line at once from now on.
-pub fn release() {
-    let held = HELD.lock().take();
-    if let Some(lines) = held {
+/// Prints the buffered lines. Later lines are printed immediately.
+pub fn stop_buffering() {
+    let buffer = BUFFER.lock().take();
+    if let Some(lines) = buffer {
         print(&lines);
     }
 }
 
-/// Forgets what was held.
-pub fn discard() {
-    *HELD.lock() = None;
+/// Drops the buffered lines and stops buffering.
+pub fn discard_buffer() {
+    *BUFFER.lock() = None;
 }
 
-/// Keeps a line back or prints it.
-fn put(line: &[u8]) {
-    let mut held = HELD.lock();
-    match held.as_mut() {
+/// Buffers or prints a line.
+fn emit(line: &[u8]) {
+    let mut buffer = BUFFER.lock();
+    match buffer.as_mut() {
         Some(lines) => {
             lines.extend_from_slice(line);
-            if lines.len() > HELD_BYTES_MAX {
-                print(&held.take().unwrap_or_default());
+            if lines.len() > BUFFER_BYTES_MAX {
+                print(&buffer.take().unwrap_or_default());
             }
         }
         None => print(line),
     }
 }
 
-/// A log that cannot be written has nowhere to say so.
+/// Writes to stderr. Errors are ignored, because there is nowhere to report them.
 fn print(lines: &[u8]) {
     let _ = std::io::stderr().lock().write_all(lines);
 }
 
-struct Lines {
+struct LogLayer {
     json: bool,
-    most: Level,
+    max_level: Level,
     all_requests: bool,
     spans: bool,
 }
 
-impl<S: Subscriber> Layer<S> for Lines {
+impl<S: Subscriber> Layer<S> for LogLayer {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
-        // Libraries below us log their own lives at INFO and lower; only their warnings count.
-        let ours =
+        // Dependencies are noisy at INFO and below, so only log their warnings.
+        let is_own_crate =
             metadata.target().starts_with("fp_") || metadata.target().starts_with("ferroplane");
         if metadata.is_span() {
-            return ours && self.spans;
+            return is_own_crate && self.spans;
         }
         if metadata.target() == fp_verbs::ALL_REQUESTS {
             return self.all_requests;
         }
-        *metadata.level() <= if ours { self.most } else { self.most.min(Level::WARN) }
+        *metadata.level()
+            <= if is_own_crate { self.max_level } else { self.max_level.min(Level::WARN) }
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         let mut fields = Fields::default();
         event.record(&mut fields);
         let line = if self.json { json_line(event, fields) } else { text_line(event, fields) };
-        put(line.as_bytes());
+        emit(line.as_bytes());
     }
 }
 
@@ -167,8 +168,9 @@ fn text_line(event: &Event<'_>, fields: Fields) -> String {
         Level::WARN => 'W',
         _ => 'I',
     };
-    let when = format_description!("[month][day] [hour]:[minute]:[second].[subsecond digits:6]");
-    let now = OffsetDateTime::now_utc().format(when).unwrap_or_default();
+    let time_format =
+        format_description!("[month][day] [hour]:[minute]:[second].[subsecond digits:6]");
+    let now = OffsetDateTime::now_utc().format(time_format).unwrap_or_default();
     let file = meta.file().and_then(|f| f.rsplit('/').next()).unwrap_or("");
     let (pid, line) = (std::process::id(), meta.line().unwrap_or(0));
     let mut out = format!("{letter}{now} {pid:>7} {file}:{line}] {:?}", fields.message);

@@ -1,8 +1,9 @@
-//! The machine that the server runs on.
+//! Information about the machine that the server runs on.
 
 use rustix::system::sysinfo;
 
-/// The memory that this process may use: that of the machine, or less in a container.
+/// Returns the memory available to this process: the machine's RAM, or the cgroup limit if that is
+/// lower.
 pub fn memory_bytes() -> u64 {
     let machine = sysinfo();
     let all = machine.totalram as u64 * u64::from(machine.mem_unit);

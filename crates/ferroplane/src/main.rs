@@ -1,5 +1,5 @@
-//! The one binary: `ferroplane start`, `ferroplane store`, `ferroplane front`,
-//! `ferroplane roll`, `ferroplane supervise`, and the kubectl plugins by the name it is called.
+//! The `ferroplane` binary, with the subcommands `start`, `store`, `front`, `roll` and `supervise`.
+//! It also acts as a kubectl plugin when invoked under a plugin's name.
 
 mod address;
 mod admin;
@@ -7,102 +7,106 @@ mod allocator;
 mod audit;
 mod bootstrap;
 mod config_file;
-mod content;
-mod ending;
+mod feature_gates;
 mod flags;
 mod front;
-mod gates;
-mod guards;
 mod issuer;
 mod keys;
-mod leading;
+mod leadership;
 mod logging;
 mod machine;
 mod manifest;
 mod metrics;
 mod mounts;
+mod object_reader;
 mod options;
 mod progress;
 mod roll;
 mod root_dir;
+mod shutdown;
 mod start;
 mod store;
 mod supervise;
 mod surface;
 mod threads;
 mod traces;
+mod unenforced;
 mod version;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
-use flags::Given;
+use flags::Args;
 use options::Options;
 
-/// The `-v` from which on a start's lines are not held back.
-const DETAILS: u8 = 4;
+/// The `-v` level at which debug logging starts and startup logs are no longer buffered.
+const DEBUG_VERBOSITY: u8 = 4;
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().collect();
-    let called = args.first().and_then(|a| a.rsplit('/').next()).unwrap_or("ferroplane").to_owned();
-    if fp_cli::is_plugin(&called) {
-        return ExitCode::from(fp_cli::run(&called, &args[1..]));
+    let binary_name =
+        args.first().and_then(|a| a.rsplit('/').next()).unwrap_or("ferroplane").to_owned();
+    if fp_cli::is_plugin(&binary_name) {
+        return ExitCode::from(fp_cli::run(&binary_name, &args[1..]));
     }
-    let matches = command(&called).get_matches_from(args);
+    let matches = command(&binary_name).get_matches_from(args);
     match matches.subcommand() {
-        Some(("start", given)) if given.subcommand_matches("options").is_some() => {
+        Some(("start", sub_matches)) if sub_matches.subcommand_matches("options").is_some() => {
             let mut start = flags::command()
-                .bin_name(format!("{called} start"))
+                .bin_name(format!("{binary_name} start"))
                 .mut_args(|flag| flag.hide(false))
                 .after_help(None);
             // `println!` would panic if a pager has closed the pipe.
             let _ = writeln!(std::io::stdout(), "{}", start.render_help());
             ExitCode::SUCCESS
         }
-        Some(("start", given)) => {
-            keep_pages_small();
-            start(given)
+        Some(("start", sub_matches)) => {
+            disable_huge_pages();
+            start(sub_matches)
         }
-        Some(("store", given)) => {
-            keep_pages_small();
-            store(given)
+        Some(("store", sub_matches)) => {
+            disable_huge_pages();
+            store(sub_matches)
         }
-        Some(("front", given)) if given.subcommand().is_some() => {
-            let (name, given) = given.subcommand().expect("there is one");
-            front::tools::run(name, given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some(("front", sub_matches)) if sub_matches.subcommand().is_some() => {
+            let (name, sub_matches) = sub_matches.subcommand().expect("checked by the match guard");
+            front::tools::run(name, sub_matches)
+                .map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
-        Some(("front", given)) => {
-            keep_pages_small();
+        Some(("front", sub_matches)) => {
+            disable_huge_pages();
             logging::init(&logging::Config { json: false, verbosity: 2, quiet: false });
-            front::run(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+            front::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
-        Some(("roll", given)) => roll::run(given).map_or_else(|error| fail(&error), ExitCode::from),
-        Some(("supervise", given)) => {
-            keep_pages_small();
-            supervise::run(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some(("roll", sub_matches)) => {
+            roll::run(sub_matches).map_or_else(|error| fail(&error), ExitCode::from)
         }
-        Some((fp_roll::process::COMMAND, given)) => {
-            roll::exec(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some(("supervise", sub_matches)) => {
+            disable_huge_pages();
+            supervise::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
-        Some(("storage-manifest", given)) => {
-            manifest::run(given).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some((fp_roll::process::COMMAND, sub_matches)) => {
+            roll::exec(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        }
+        Some(("storage-manifest", sub_matches)) => {
+            manifest::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
         }
         _ => ExitCode::FAILURE,
     }
 }
 
-/// The allocator asks for huge pages, and would hold 30 MB of them for 15 MB of data. Where the
-/// kernel has no such switch they are kept.
-fn keep_pages_small() {
+/// Disables transparent huge pages, with which the allocator would use 30 MB for 15 MB of data.
+/// Does nothing if the kernel does not support this.
+fn disable_huge_pages() {
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
-/// Called `kcp` it is the same program.
-fn command(called: &str) -> Command {
-    let name = if called == "kcp" { "kcp" } else { "ferroplane" };
+/// Builds the command line. The binary behaves the same when invoked as `kcp`.
+fn command(binary_name: &str) -> Command {
+    let name = if binary_name == "kcp" { "kcp" } else { "ferroplane" };
     Command::new(name)
-        .about("Many isolated, cheap Kubernetes-style control planes in one program")
+        .about("Many isolated, lightweight Kubernetes-style control planes in one binary")
         .version(version::GIT_VERSION)
         .subcommand_required(true)
         .arg_required_else_help(true)
@@ -115,9 +119,9 @@ fn command(called: &str) -> Command {
         .subcommand(manifest::command())
 }
 
-/// Whatever goes wrong is told in one line, and the exit code is 1.
-fn start(given: &ArgMatches) -> ExitCode {
-    let (options, warnings) = match Options::from_flags(&Given(given)) {
+/// Runs `ferroplane start`. On failure, prints a one-line error and returns exit code 1.
+fn start(sub_matches: &ArgMatches) -> ExitCode {
+    let (options, warnings) = match Options::from_flags(&Args(sub_matches)) {
         Ok(parsed) => parsed,
         Err(error) => return fail(&error.into()),
     };
@@ -134,36 +138,37 @@ fn start(given: &ArgMatches) -> ExitCode {
         quiet: std::io::stdout().is_terminal() && !options.verbose,
     };
     logging::init_with_tracer(&config, exporter.as_ref().map(traces::Exporter::tracer));
-    // Who asks for details gets them as they come.
-    if options.verbosity < DETAILS {
-        logging::hold();
+    // At debug verbosity, print logs immediately.
+    if options.verbosity < DEBUG_VERBOSITY {
+        logging::start_buffering();
     }
-    let ended = start::run(&options, &warnings);
-    match ended {
+    let result = start::run(&options, &warnings);
+    match result {
         Ok(()) => {
-            logging::release();
+            logging::stop_buffering();
             ExitCode::SUCCESS
         }
         Err(error) => {
-            logging::discard();
+            logging::discard_buffer();
             fail(&error)
         }
     }
 }
 
-/// The same for the store, and for the commands that are not a server.
-fn store(given: &ArgMatches) -> ExitCode {
-    if let Some((name, given)) = given.subcommand() {
+/// Runs `ferroplane store` or one of its subcommands.
+fn store(sub_matches: &ArgMatches) -> ExitCode {
+    if let Some((name, sub_matches)) = sub_matches.subcommand() {
         logging::init(&logging::Config { json: false, verbosity: 1, quiet: true });
-        return store::run_tool(name, given).map_or_else(|error| fail(&error), ExitCode::from);
+        return store::run_tool(name, sub_matches)
+            .map_or_else(|error| fail(&error), ExitCode::from);
     }
-    let variable = |name: &str| std::env::var(name).ok();
-    let given = store::Given { matches: given, variable: &variable };
-    let (options, warnings) = match store::Options::from_flags(&given) {
+    let env_var = |name: &str| std::env::var(name).ok();
+    let args = store::Args { matches: sub_matches, env_var: &env_var };
+    let (options, warnings) = match store::Options::from_flags(&args) {
         Ok(parsed) => parsed,
         Err(error) => return fail(&error.into()),
     };
-    let verbosity = if options.debug { DETAILS } else { 2 };
+    let verbosity = if options.debug { DEBUG_VERBOSITY } else { 2 };
     logging::init(&logging::Config { json: options.json_logs, verbosity, quiet: false });
     match store::run(&options, &warnings) {
         Ok(()) => ExitCode::SUCCESS,
@@ -172,7 +177,7 @@ fn store(given: &ArgMatches) -> ExitCode {
 }
 
 fn fail(error: &anyhow::Error) -> ExitCode {
-    // `eprintln!` would panic where the log's disk is full.
+    // `eprintln!` would panic if the log's disk is full.
     let _ = writeln!(std::io::stderr(), "error: {error:#}");
     ExitCode::FAILURE
 }

@@ -1,6 +1,7 @@
-//! `ferroplane storage-manifest`: what this program writes into a store.
+//! `ferroplane storage-manifest`: describes what this binary writes to a store.
 //!
-//! Taken from the same tables that a server works by; no folder or store is touched.
+//! The manifest is derived from the same tables that the server uses, without accessing any files
+//! or store.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -8,14 +9,14 @@ use std::io::Write;
 use anyhow::{Context, Result};
 use clap::{Arg, ArgMatches, Command};
 use fp_base::Gr;
-use fp_kcp::api::{ApiExportSpec, part};
+use fp_kcp::api::{ApiExportSpec, parse_field};
 use fp_kcp::bootstrap::{self, WriteKind};
 use fp_kcp::names::group;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_roll::manifest::{Codec, FORMAT, Manifest, Program, VERSION, hash};
 
-use crate::flags::{self, Given};
+use crate::flags::{self, Args};
 use crate::options::Options;
 use crate::version;
 
@@ -24,36 +25,36 @@ const PROTOBUF: &str = "protobuf";
 const CRDS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 const SCHEMAS: &str = "apiresourceschemas.apis.kcp.io";
 const EXPORTS: &str = "apiexports.apis.kcp.io";
-/// What a start writes differently each time, or as its flags say: the shard's URLs, a date.
-const CHANGING: [&str; 2] = ["shards.core.kcp.io", "configmaps"];
+/// Resources whose bootstrap objects depend on flags (the shard's URLs) or on the date.
+const VARIABLE_RESOURCES: [&str; 2] = ["shards.core.kcp.io", "configmaps"];
 
 pub fn command() -> Command {
     Command::new("storage-manifest")
-        .about("Says how this version stores objects, for comparison with another")
+        .about("Prints how this version stores objects, for comparison with other versions")
         .arg(
             Arg::new("output")
                 .short('o')
                 .long("output")
                 .value_parser(["text", "json"])
                 .default_value("text")
-                .help("How it is said"),
+                .help("The output format"),
         )
 }
 
-pub fn run(given: &ArgMatches) -> Result<()> {
+pub fn run(args: &ArgMatches) -> Result<()> {
     let manifest = manifest()?;
-    let text = match given.get_one::<String>("output").map(String::as_str) {
+    let text = match args.get_one::<String>("output").map(String::as_str) {
         Some("json") => format!("{}\n", serde_json::to_string_pretty(&manifest)?),
         _ => text(&manifest),
     };
     std::io::stdout().lock().write_all(text.as_bytes()).context("print the manifest")
 }
 
-/// One line for each thing, in columns.
+/// Formats the manifest in columns, with one line per entry.
 fn text(manifest: &Manifest) -> String {
     let mut out = format!("{}\ntable     {}\n", manifest.program, manifest.table);
-    let mut line = |what: &str, name: &str, says: &str| {
-        out.push_str(&format!("{what:<9} {name} {says}\n"));
+    let mut line = |category: &str, name: &str, value: &str| {
+        out.push_str(&format!("{category:<9} {name} {value}\n"));
     };
     for (name, codec) in &manifest.resources {
         line("resource", name, &codec.to_string());
@@ -63,7 +64,7 @@ fn text(manifest: &Manifest) -> String {
     out
 }
 
-/// What a server with default flags writes.
+/// Builds the manifest for a server with default flags.
 pub fn manifest() -> Result<Manifest> {
     let mut manifest = Manifest {
         format: FORMAT.into(),
@@ -81,7 +82,8 @@ pub fn manifest() -> Result<Manifest> {
         let (gr, object) = (write.gvr.gr().to_string(), write.object);
         match gr.as_str() {
             CRDS => {
-                let (name, codec) = custom(&object).context("a CRD of ours")?;
+                let (name, codec) =
+                    custom_resource_codec(&object).context("invalid embedded CRD")?;
                 manifest.resources.insert(name, codec);
                 manifest.schemas.insert(object.name().to_owned(), hash(&object));
             }
@@ -89,12 +91,12 @@ pub fn manifest() -> Result<Manifest> {
                 manifest.schemas.insert(object.name().to_owned(), hash(&object));
                 schemas.insert(object.name().to_owned(), object);
             }
-            changing if CHANGING.contains(&changing) => {}
+            variable_resource if VARIABLE_RESOURCES.contains(&variable_resource) => {}
             _ => {
                 let namespace = object.namespace();
                 let slash = if namespace.is_empty() { "" } else { "/" };
-                let place = format!("{}/{gr}/{namespace}{slash}{}", write.cluster, object.name());
-                manifest.objects.insert(place, hash(&object));
+                let path = format!("{}/{gr}/{namespace}{slash}{}", write.cluster, object.name());
+                manifest.objects.insert(path, hash(&object));
                 if gr == EXPORTS {
                     exports.push(object);
                 }
@@ -102,17 +104,19 @@ pub fn manifest() -> Result<Manifest> {
         }
     }
     for export in exports {
-        let spec: ApiExportSpec = part(&export, "spec");
+        let spec: ApiExportSpec = parse_field(&export, "spec");
         for resource in spec.resources {
-            let schema = schemas.get(&resource.schema).context("an export's schema")?;
-            let (name, codec) = custom(schema).context("a schema of ours")?;
+            let schema = schemas
+                .get(&resource.schema)
+                .context("an embedded export refers to a missing schema")?;
+            let (name, codec) = custom_resource_codec(schema).context("invalid embedded schema")?;
             manifest.resources.insert(name, codec);
         }
     }
     Ok(manifest)
 }
 
-/// The built-in resources that are stored.
+/// Returns the codec of each built-in resource that is stored.
 fn builtins() -> BTreeMap<String, Codec> {
     let stored = fp_builtin::resources()
         .iter()
@@ -125,8 +129,8 @@ fn builtins() -> BTreeMap<String, Codec> {
     stored.map(row).collect()
 }
 
-/// The resource that a CRD or an APIResourceSchema defines, and how its objects are stored.
-fn custom(definition: &Object) -> Option<(String, Codec)> {
+/// Returns the name and codec of the resource that a CRD or APIResourceSchema defines.
+fn custom_resource_codec(definition: &Object) -> Option<(String, Codec)> {
     let plural = definition.text(&["spec", "names", "plural"])?;
     let gr = Gr::new(definition.text(&["spec", "group"])?, plural);
     let versions = definition.at(&["spec", "versions"])?.as_array()?;
@@ -135,10 +139,11 @@ fn custom(definition: &Object) -> Option<(String, Codec)> {
     Some((gr.to_string(), Codec { version, codec: JSON.into() }))
 }
 
-/// Of default flags; the URLs are in no object that is hashed.
+/// Returns the bootstrap config for default flags. The URLs are empty, because no hashed object
+/// contains them.
 fn config() -> Result<bootstrap::Config> {
     let matches = flags::command().try_get_matches_from(["start"])?;
-    let (options, _) = Options::from_flags(&Given(&matches))?;
+    let (options, _) = Options::from_flags(&Args(&matches))?;
     Ok(bootstrap::Config {
         shard_name: "root".into(),
         base_url: String::new(),
@@ -153,18 +158,18 @@ fn config() -> Result<bootstrap::Config> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fp_roll::manifest::{differences, of_kcp, parse};
+    use fp_roll::manifest::{differences, for_kcp_version, parse};
 
     #[test]
-    fn it_is_the_same_each_time_and_can_be_read() {
+    fn manifest_is_deterministic_and_round_trips() {
         let printed = serde_json::to_vec_pretty(&manifest().unwrap()).unwrap();
         let read = parse(&printed).unwrap();
         assert_eq!(read, manifest().unwrap());
         assert_eq!(differences(&read, &manifest().unwrap()), []);
     }
 
-    /// What the resources are stored as, and how many of the rest there are. A line that changes
-    /// here is a version that no older one can share a store with.
+    /// Pins the storage format of each resource, and the number of schemas and objects. If this
+    /// output changes, the new version cannot share a store with older ones.
     #[test]
     fn resources() {
         let Manifest { table, resources, schemas, objects, .. } = manifest().unwrap();
@@ -213,16 +218,16 @@ mod tests {
             table 1, 20 schemas, 184 objects
         "#]]
         .assert_eq(&lines);
-        assert!(objects.keys().all(|place| !place.contains("shards.core.kcp.io/root")));
+        assert!(objects.keys().all(|path| !path.contains("shards.core.kcp.io/root")));
     }
 
-    /// The pair with a Go kcp: what differs from ours, of the build whose facts ours are, and of
-    /// the release before it.
+    /// Compares the manifest with the Go kcp build that our assets come from, and with the
+    /// preceding release.
     #[test]
-    fn beside_go_kcp() {
+    fn differences_from_go_kcp() {
         let check = |version: &str, expect: expect_test::Expect| {
-            let theirs = of_kcp(&format!("kcp version {version}")).unwrap();
-            let found = differences(&theirs, &manifest().unwrap());
+            let go_manifest = for_kcp_version(&format!("kcp version {version}")).unwrap();
+            let found = differences(&go_manifest, &manifest().unwrap());
             let text: String = found.iter().map(|d| format!("{}\n", d.subject)).collect();
             expect.assert_eq(&text);
         };

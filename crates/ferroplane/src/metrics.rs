@@ -1,4 +1,4 @@
-//! The metrics that are read when they are scraped, and the log of the most expensive workspaces.
+//! Metrics that are computed at scrape time, and the periodic log of the most expensive workspaces.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use tracing::info;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 const REPORTED_MAX: usize = 10;
-/// Objects of these resources and of built-in ones are counted separately.
+/// These resources and the built-in ones get their own object counts. The rest are reported as
+/// `other`.
 const KCP_RESOURCES: [&str; 6] = [
     "apibindings.apis.kcp.io",
     "apiexports.apis.kcp.io",
@@ -40,7 +41,8 @@ pub async fn log_expensive_workspaces(surface: Arc<Surface>) {
     loop {
         tokio::time::sleep(REPORT_INTERVAL).await;
         let top = surface.usage.take_top(REPORTED_MAX);
-        // The leader's Lease alone is not worth a line every minute.
+        // Skip the report if only system clusters were active, for example to renew the leader's
+        // Lease.
         if top.iter().all(|(scope, _)| scope.one().is_some_and(|cluster| cluster.is_system())) {
             continue;
         }
@@ -88,11 +90,12 @@ impl Collector for State {
 
 impl State {
     fn store(&self, scrape: &Scrape) -> Result<()> {
-        let (informer, condition) = (self.backend.informer(), self.backend.condition());
-        let is_up = condition.store().and(condition.memory(informer.revision())).is_ok();
+        let (informer, condition) = (self.backend.informer(), self.backend.health());
+        let is_up =
+            condition.check_store().and(condition.check_informer(informer.revision())).is_ok();
         scrape.gauge(
             "ferroplane_store_up",
-            "Whether the store takes writes and memory follows it.",
+            "Whether the store accepts writes and the informer is in sync with it.",
             is_up.into(),
         )?;
         scrape.gauge(
@@ -102,18 +105,22 @@ impl State {
         )?;
         scrape.counter(
             "ferroplane_observer_panics_total",
-            "Changes at which an index panicked; each is retried.",
+            "Changes that caused an index to panic and were retried.",
             informer.n_panics() as f64,
         )?;
         let mut objects = BTreeMap::<_, u64>::new();
         for table in informer.tables() {
             let name = table.id().gr.to_string();
-            let is_named =
+            let has_own_label =
                 table.id().segment == Segment::Builtin || KCP_RESOURCES.contains(&&*name);
-            let resource = if is_named { name } else { "other".into() };
+            let resource = if has_own_label { name } else { "other".into() };
             *objects.entry(resource).or_default() += table.count(&ClusterScope::All, None);
         }
-        scrape.by(Opts::new("apiserver_storage_objects", "Stored objects."), "resource", objects)
+        scrape.labeled_gauge(
+            Opts::new("apiserver_storage_objects", "Stored objects."),
+            "resource",
+            objects,
+        )
     }
 
     fn workspace_phases(&self) -> Vec<Phase> {
@@ -121,21 +128,21 @@ impl State {
         let table = TableId { gr: Gr::new(group::TENANCY, "workspaces"), segment: identity };
         let n_all = self.backend.informer().table(&table).count(&ClusterScope::All, None);
         let mut phases = self.indexes.paths.workspace_phases();
-        // The path index only has the workspaces that have been given a cluster.
+        // The path index only contains workspaces that have been assigned a cluster.
         phases.resize(n_all as usize, Phase::Scheduling);
         phases
     }
 
     fn workspaces(&self, scrape: &Scrape) -> Result<()> {
-        let of_clusters = self.indexes.clusters.all().into_iter().map(|(_, facts)| facts.phase);
+        let cluster_phases = self.indexes.clusters.all().into_iter().map(|(_, info)| info.phase);
         for (name, help, phases) in [
             ("kcp_workspace_count", "Workspaces by phase.", self.workspace_phases()),
-            ("kcp_logicalcluster_count", "Logical clusters by phase.", of_clusters.collect()),
+            ("kcp_logicalcluster_count", "Logical clusters by phase.", cluster_phases.collect()),
         ] {
             let count = |phase: Phase| {
                 (phase.as_str(), phases.iter().filter(|p| **p == phase).count() as u64)
             };
-            scrape.by(
+            scrape.labeled_gauge(
                 Opts::new(name, help).const_label("shard", self.shard),
                 "phase",
                 Phase::ALL.map(count),
@@ -177,7 +184,7 @@ impl Scrape {
         self.0.register(Box::new(counter))
     }
 
-    fn by(
+    fn labeled_gauge(
         &self,
         opts: Opts,
         label: &str,

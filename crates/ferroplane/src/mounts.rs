@@ -1,13 +1,13 @@
-//! What is mounted under `/services/`.
+//! Mounts virtual workspaces and external backends under `/services/`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
-use fp_http::{External, Mount, Mounts};
+use fp_http::{ExternalBackend, Mount, Mounts};
 use fp_informer::Informer;
 use fp_kcp::indexes::Indexes;
-use fp_net::{PemPair, Upstream};
+use fp_net::{CertAndKey, Upstream};
 use fp_verbs::Surface;
 use fp_virtual::lifecycle::{self, Lifecycle};
 use http::HeaderName;
@@ -54,7 +54,7 @@ pub fn table(
 fn with_external(mut mounts: Mounts, file: &Path) -> Result<Mounts> {
     for mapping in config_file::read::<Vec<Mapping>>(file)? {
         let path = &mapping.path;
-        // A front proxy's file sends these to the shard, which is this server.
+        // A front proxy's mapping file routes these paths to the shard, which is this server.
         if matches!(path.trim_end_matches('/'), "" | "/clusters" | "/services") {
             warn!(path, "ignoring a mapping for a path that this server serves itself");
             continue;
@@ -70,23 +70,23 @@ fn with_external(mut mounts: Mounts, file: &Path) -> Result<Mounts> {
 }
 
 impl Mapping {
-    fn backend(&self) -> Result<External> {
+    fn backend(&self) -> Result<ExternalBackend> {
         let read = |file: &Option<PathBuf>| {
             file.as_deref()
                 .filter(|file| !file.as_os_str().is_empty())
-                .map(config_file::referenced)
+                .map(config_file::read_referenced)
                 .transpose()
         };
         let header = |name: &Option<String>, default| {
             HeaderName::try_from(name.as_deref().filter(|name| !name.is_empty()).unwrap_or(default))
         };
         let identity = match (read(&self.proxy_client_cert)?, read(&self.proxy_client_key)?) {
-            (Some(chain), Some(key)) => Some(PemPair { chain, key }),
+            (Some(chain), Some(key)) => Some(CertAndKey { chain, key }),
             (None, None) => None,
             _ => bail!("proxy_client_cert and proxy_client_key must be set together"),
         };
         let ca_bundle = read(&self.backend_server_ca)?.unwrap_or_default();
-        Ok(External {
+        Ok(ExternalBackend {
             upstream: Upstream::new(&self.backend, &ca_bundle, identity.as_ref())?,
             user_header: header(&self.user_header, "X-Remote-User")?,
             group_header: header(&self.group_header, "X-Remote-Group")?,

@@ -1,11 +1,11 @@
-//! What a person sees of a start: numbered steps on a terminal, and what to type next.
+//! Startup progress output. On a terminal, it shows numbered steps and suggests commands to try.
 
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 use tracing::info;
 
-/// The steps of a start.
+/// Reports the steps of startup.
 pub struct Progress {
     terminal: bool,
     n_steps: usize,
@@ -23,23 +23,23 @@ impl Progress {
         }
     }
 
-    /// Tells that a step is done.
-    pub fn step(&mut self, what: &str) {
+    /// Reports that a step has completed.
+    pub fn step(&mut self, description: &str) {
         self.step += 1;
         let millis = self.started.elapsed().as_millis();
         if self.terminal {
-            say(&format!("[{}/{}] {what}\n", self.step, self.n_steps));
+            print(&format!("[{}/{}] {description}\n", self.step, self.n_steps));
         } else {
             info!(
                 step = self.step as u64,
                 of = self.n_steps as u64,
                 millis = millis as u64,
-                "{what}"
+                "{description}"
             );
         }
     }
 
-    /// Tells that the server is ready, and the next commands.
+    /// Reports that the server is ready, and suggests commands to try.
     pub fn ready(&self, url: &str, kubeconfig: Option<&std::path::Path>) {
         let millis = self.started.elapsed().as_millis();
         if !self.terminal {
@@ -53,11 +53,11 @@ impl Progress {
                 path.display()
             ));
         }
-        say(&text);
+        print(&text);
     }
 }
 
-/// A terminal that is gone is no reason to stop serving.
-fn say(text: &str) {
+/// Writes to stdout. Errors are ignored, because a closed terminal must not stop the server.
+fn print(text: &str) {
     let _ = std::io::stdout().lock().write_all(text.as_bytes());
 }

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use fp_front::Kind;
+use fp_front::ServerKind;
 use fp_go::duration;
-use fp_roll::begin::{self, Refused, Request};
+use fp_roll::begin::{self, PreflightError, Request};
 use fp_roll::context::{self, Settings};
 use fp_roll::error::Error;
 use fp_roll::events::Events;
@@ -17,12 +17,12 @@ use fp_roll::execute::{Execution, Outcome};
 use fp_roll::journal::Journal;
 use fp_roll::{lock, plan, process};
 
-/// What an exit code says.
-const ROLLED_BACK: u8 = 1;
-const REFUSED: u8 = 2;
-const PAIR_REFUSED: u8 = 3;
-const BUSY: u8 = 4;
-const HAND: u8 = 5;
+/// The exit codes of `roll`, as listed in its help text.
+const EXIT_ROLLED_BACK: u8 = 1;
+const EXIT_NOT_STARTED: u8 = 2;
+const EXIT_INCOMPATIBLE: u8 = 3;
+const EXIT_BUSY: u8 = 4;
+const EXIT_NEEDS_OPERATOR: u8 = 5;
 
 pub fn command() -> Command {
     let text = |name: &'static str, value: &'static str, help: &'static str| {
@@ -32,32 +32,39 @@ pub fn command() -> Command {
         Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
     };
     Command::new("roll")
-        .about("Replaces the live server behind a front by a new one, without a failed request")
-        .after_help("Exit codes: 0 done; 1 failed, the old slot serves; 2 not begun; 3 the two programs do not store alike; 4 another roll runs; 5 somebody has to look, `roll` goes on from there.")
-        .arg(text("state-directory", "FOLDER", "The front's folder").required(true).value_parser(value_parser!(PathBuf)))
-        .arg(text("to", "PROGRAM", "What runs in the new slot [default: what the last roll ran, at first this program]").value_parser(value_parser!(PathBuf)))
-        .arg(text("kind", "KIND", "What --to is [default: ferroplane]").value_parser(["ferroplane", "kcp"]))
-        .arg(text("store", "STORE", "The store of all slots, as --etcd-servers of start says it; needed the first time"))
-        .arg(text("store-password-file", "FILE", "A file with the PostgreSQL password, which keeps it out of the process list [default: as before]").value_parser(value_parser!(PathBuf)))
-        .arg(text("public-url", "URL", "What clients call the front [default: https:// and its address]"))
-        .arg(switch("with-outage", "Ends the old slot before the new one starts, for programs that do not store alike"))
+        .about("Replaces the live server behind a front with a new one, without failing any requests")
+        .after_help("Exit codes: 0 success; 1 rolled back, the old slot is still serving; 2 not \
+             started; 3 the two binaries have incompatible storage formats; 4 another roll is \
+             running; 5 manual intervention is needed, after which `roll` resumes.")
+        .arg(text("state-directory", "DIR", "The front's state directory").required(true).value_parser(value_parser!(PathBuf)))
+        .arg(text("to", "BINARY", "The binary to run in the new slot [default: same as the last roll, or this binary]").value_parser(value_parser!(PathBuf)))
+        .arg(text("kind", "KIND", "The kind of server that --to refers to [default: ferroplane]").value_parser(["ferroplane", "kcp"]))
+        .arg(text("store", "STORE", "The store shared by all slots, in the format of `start --etcd-servers`. Required \
+             for the first roll"))
+        .arg(text("store-password-file", "FILE", "A file containing the PostgreSQL password, which keeps it out of the process list \
+             [default: same as the last roll]").value_parser(value_parser!(PathBuf)))
+        .arg(text("public-url", "URL", "The URL that clients use to reach the front [default: https://<the front's address>]"))
+        .arg(switch("with-outage", "Stop the old slot before starting the new one. Use this if their storage formats \
+             are incompatible"))
         .arg(
-            text("standby", "BOOL", "A second slot is kept ready, for the death of the live one [default: as before]")
+            text("standby", "BOOL", "Keep a second slot ready in case the live one fails [default: same as the \
+                 last roll]")
                 .num_args(0..=1)
                 .require_equals(true)
                 .default_missing_value("true")
                 .value_parser(value_parser!(bool)),
         )
-        .arg(switch("back", "A roll that is not finished goes back"))
-        .arg(switch("dry-run", "Says what would be done, and does nothing"))
-        .arg(switch("no-wait", "Does not wait for the old slot's last connections"))
-        .arg(text("ready-timeout", "DURATION", "How long the new slot may take to be ready").default_value("60s"))
-        .arg(text("probe-timeout", "DURATION", "How long the probe's workspace may take to be Ready [default: 10s; 60s where a Go kcp leads]"))
-        .arg(text("output", "FORMAT", "text or json [default: text on a terminal]").short('o').value_parser(["text", "json"]))
-        .arg(Arg::new("flags").value_name("FLAG").num_args(0..).last(true).help("Flags of start for the new slot and those after it"))
+        .arg(switch("back", "Roll back an unfinished roll"))
+        .arg(switch("dry-run", "Print the planned steps without executing them"))
+        .arg(switch("no-wait", "Do not wait for the old slot's connections to drain"))
+        .arg(text("ready-timeout", "DURATION", "How long to wait for the new slot to become ready").default_value("60s"))
+        .arg(text("probe-timeout", "DURATION", "How long to wait for the probe workspace to become Ready [default: 10s, or 60s if \
+             the leader is Go kcp]"))
+        .arg(text("output", "FORMAT", "The output format [default: text on a terminal]").short('o').value_parser(["text", "json"]))
+        .arg(Arg::new("flags").value_name("FLAG").num_args(0..).last(true).help("Flags to pass to `start` in the new slot and in later rolls"))
 }
 
-/// Becomes the process of a slot; a part of `roll`.
+/// Builds the hidden subcommand that `roll` uses to start a slot's process.
 pub fn exec_command() -> Command {
     Command::new(process::COMMAND)
         .hide(true)
@@ -66,111 +73,113 @@ pub fn exec_command() -> Command {
         .arg(Arg::new("argv").required(true).num_args(1..).last(true).allow_hyphen_values(true))
 }
 
-/// Returns only when the program could not be executed.
-pub fn exec(given: &ArgMatches) -> Result<()> {
-    let folder = given.get_one::<PathBuf>("folder").context("no folder")?;
-    let role = given.get_one::<String>("role").context("no role")?;
-    let argv: Vec<String> = given.get_many("argv").into_iter().flatten().cloned().collect();
-    let (program, argv) = argv.split_first().context("no program")?;
-    let error = process::exec(folder, role, Path::new(program), argv);
+/// Replaces this process with the slot's binary. Only returns if that fails.
+pub fn exec(args: &ArgMatches) -> Result<()> {
+    let dir = args.get_one::<PathBuf>("folder").context("a directory is required")?;
+    let role = args.get_one::<String>("role").context("a role is required")?;
+    let argv: Vec<String> = args.get_many("argv").into_iter().flatten().cloned().collect();
+    let (program, argv) = argv.split_first().context("a binary is required")?;
+    let error = process::exec(dir, role, Path::new(program), argv);
     Err(error).context(format!("run {program}"))
 }
 
-/// Runs a roll; the exit code.
-pub fn run(given: &ArgMatches) -> Result<u8> {
-    let json = given.get_one::<String>("output").map(|format| format == "json");
-    let (request, settings, folder) = match asked(given) {
-        Ok(asked) => asked,
-        Err(error) => return Ok(refuse(REFUSED, &format!("{error:#}"))),
+/// Runs a roll and returns the exit code.
+pub fn run(args: &ArgMatches) -> Result<u8> {
+    let json = args.get_one::<String>("output").map(|format| format == "json");
+    let (request, settings, dir) = match parse_args(args) {
+        Ok(parsed) => parsed,
+        Err(error) => return Ok(fail(EXIT_NOT_STARTED, &format!("{error:#}"))),
     };
     let mut cx =
-        context::Context::new(&folder, Events::new(json), settings).context("start threads")?;
-    let (_lock, begun) = match prepare(&cx, &request) {
-        Ok(begun) => begun,
+        context::Context::new(&dir, Events::new(json), settings).context("start threads")?;
+    let (_lock, journal) = match prepare(&cx, &request) {
+        Ok(prepared) => prepared,
         Err(error) => {
             let code = match error {
-                Error::Lock(lock::Error::Busy { .. }) => BUSY,
-                Error::Refused(Refused::Pair(_)) => PAIR_REFUSED,
-                _ => REFUSED,
+                Error::Lock(lock::Error::Busy { .. }) => EXIT_BUSY,
+                Error::Preflight(PreflightError::Compatibility(_)) => EXIT_INCOMPATIBLE,
+                _ => EXIT_NOT_STARTED,
             };
-            return Ok(refuse(code, &format!("{:#}", anyhow::Error::new(error))));
+            return Ok(fail(code, &format!("{:#}", anyhow::Error::new(error))));
         }
     };
-    if given.get_flag("dry-run") {
-        let lines: String = plan::outline(&begun).iter().map(|step| format!("{step}\n")).collect();
+    if args.get_flag("dry-run") {
+        let lines: String =
+            plan::outline(&journal).iter().map(|step| format!("{step}\n")).collect();
         std::io::stdout().lock().write_all(lines.as_bytes()).context("print the plan")?;
         return Ok(0);
     }
     cx.find_supervisor();
-    Ok(end(&cx.events, Execution::new(&cx, begun).run()))
+    Ok(report_outcome(&cx.events, Execution::new(&cx, journal).run()))
 }
 
 fn prepare(cx: &context::Context, request: &Request) -> Result<(File, Journal), Error> {
     cx.wait_for_front()?;
     let lock = lock::for_roll(&cx.layout)?;
-    // Asked under the lock: the supervisor may have changed the live slot.
+    // Get the status under the lock, because the supervisor may have changed the live slot.
     Ok((lock, begin::begin(&cx.layout, request, &cx.status()?)?))
 }
 
-fn end(events: &Events, outcome: Outcome) -> u8 {
+fn report_outcome(events: &Events, outcome: Outcome) -> u8 {
     let (name, code, text) = match outcome {
         Outcome::Done { slot } => ("done", 0, format!("slot {slot} serves")),
-        Outcome::RolledBack { reason } => ("rolled-back", ROLLED_BACK, reason),
-        Outcome::Hand { reason } => (
+        Outcome::RolledBack { reason } => ("rolled-back", EXIT_ROLLED_BACK, reason),
+        Outcome::NeedsOperator { reason } => (
             "hand",
-            HAND,
+            EXIT_NEEDS_OPERATOR,
             format!("{reason}; fix the cause, then run `ferroplane roll` to continue"),
         ),
     };
     events.end(name, code, &text);
-    if code == 0 { 0 } else { refuse(code, &text) }
+    if code == 0 { 0 } else { fail(code, &text) }
 }
 
-fn refuse(code: u8, text: &str) -> u8 {
-    // `eprintln!` would panic where standard error is closed.
+fn fail(code: u8, text: &str) -> u8 {
+    // `eprintln!` would panic if standard error is closed.
     let _ = writeln!(std::io::stderr(), "error: {text}");
     code
 }
 
-fn asked(given: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
-    let text = |name: &str| given.get_one::<String>(name).cloned();
-    let path = |name: &str| given.get_one::<PathBuf>(name).cloned();
+fn parse_args(args: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
+    let text = |name: &str| args.get_one::<String>(name).cloned();
+    let path = |name: &str| args.get_one::<PathBuf>(name).cloned();
     let absolute = |path: PathBuf| std::path::absolute(path).context("make a path absolute");
-    let exec = std::env::current_exe().context("find this program")?;
-    let folder = path("state-directory").context("--state-directory is needed")?;
+    let exec = std::env::current_exe().context("cannot find the path of this binary")?;
+    let dir = path("state-directory").context("--state-directory is required")?;
     let timeout = |flag: &str| {
-        let parsed = |given: String| {
-            duration::parse_positive(&given)
+        let parsed = |value: String| {
+            duration::parse_non_negative(&value)
                 .filter(|timeout| *timeout > Duration::ZERO)
-                .with_context(|| format!("--{flag}={given}: is no duration"))
+                .with_context(|| format!("--{flag}={value}: is not a duration"))
         };
         text(flag).map(parsed).transpose()
     };
-    let ready_timeout = timeout("ready-timeout")?.context("--ready-timeout is needed")?;
+    let ready_timeout = timeout("ready-timeout")?.context("--ready-timeout is required")?;
     let probe_timeout = timeout("probe-timeout")?;
-    let flags: Option<Vec<String>> = given
+    let flags: Option<Vec<String>> = args
         .get_many("flags")
         .map(|flags| flags.filter(|flag: &&String| !flag.is_empty()).cloned().collect());
     let request = Request {
         binary: path("to").map(absolute).transpose()?,
         own_binary: exec.clone(),
-        kind: text("kind").map(|kind| if kind == "kcp" { Kind::Kcp } else { Kind::Ferroplane }),
+        kind: text("kind")
+            .map(|kind| if kind == "kcp" { ServerKind::Kcp } else { ServerKind::Ferroplane }),
         flags,
         store: text("store"),
         password_file: path("store-password-file").map(absolute).transpose()?,
         public_url: text("public-url"),
-        outage: given.get_flag("with-outage"),
-        standby: given.get_one::<bool>("standby").copied(),
-        go_back: given.get_flag("back"),
-        id: id(),
+        outage: args.get_flag("with-outage"),
+        standby: args.get_one::<bool>("standby").copied(),
+        roll_back: args.get_flag("back"),
+        id: new_roll_id(),
     };
-    let settings =
-        Settings { exec, ready_timeout, probe_timeout, wait: !given.get_flag("no-wait") };
-    Ok((request, settings, absolute(folder)?))
+    let settings = Settings { exec, ready_timeout, probe_timeout, wait: !args.get_flag("no-wait") };
+    Ok((request, settings, absolute(dir)?))
 }
 
-/// The time and the process: rolls of one folder follow each other. Fit for an object's name.
-fn id() -> String {
+/// Returns a roll ID that is valid in an object name. The time and process ID make it unique,
+/// because rolls in one directory never overlap.
+fn new_roll_id() -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     format!("{}-{}", now.as_secs(), std::process::id())
 }

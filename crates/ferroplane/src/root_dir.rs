@@ -1,4 +1,4 @@
-//! The root directory: made, locked, and refused when it is another program's.
+//! Creates and locks the root directory, and rejects one that belongs to another program.
 
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read, Write};
@@ -7,63 +7,64 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
 
-/// The embedded store's file below the root directory.
+/// The embedded store's file in the root directory.
 pub const STORE_FILE: &str = "ferroplane.db";
 const LOCK_FILE: &str = "ferroplane.lock";
-/// There from the first start that became ready with the embedded store: without it, a missing
-/// database is no reason to refuse.
+/// A marker created the first time the server becomes ready with the embedded store. A missing
+/// database is only an error if this file exists.
 const USED_FILE: &str = "ferroplane.db.used";
 
-/// Every message says what to do.
+/// A problem with the root directory. Every message suggests a fix.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("use root directory {path} ({})", advice(source))]
+    #[error("cannot use root directory {path} ({})", advice(source))]
     Directory { path: PathBuf, source: std::io::Error },
     #[error(
-        "root directory {path} is in use by process {pid}; stop it, or give another --root-directory"
+        "root directory {path} is in use by process {pid}; stop it, or use another \
+         --root-directory"
     )]
     InUse { path: PathBuf, pid: String },
     #[error(
-        "root directory {path} holds the data of a Go kcp (etcd-server/) and nothing of ours; \
-         to keep that data, run kcp on a kine SQLite file and start with --etcd-servers=sqlite://<file>; \
-         to begin afresh, give another --root-directory"
+        "root directory {path} contains the data of a Go kcp (etcd-server/) but no Ferroplane \
+         database; to keep that data, run kcp on a kine SQLite file and start with \
+         --etcd-servers=sqlite://<file>; to start from scratch, use another --root-directory"
     )]
     GoKcp { path: PathBuf },
     #[error(
-        "root directory {path} has been in use, but its database {STORE_FILE} is missing; \
-         put it back, or restore a backup with `ferroplane store restore`; \
-         to begin with an empty store, remove {path}/{USED_FILE}"
+        "root directory {path} has been used before, but its database {STORE_FILE} is missing; \
+         put it back, or restore a backup with `ferroplane store restore`; to start with an \
+         empty store, remove {path}/{USED_FILE}"
     )]
     StoreMissing { path: PathBuf },
-    #[error("write {path} ({})", advice(source))]
+    #[error("cannot write {path} ({})", advice(source))]
     Write { path: PathBuf, source: std::io::Error },
 }
 
-/// What to do about a directory or file that cannot be written.
+/// Suggests a fix for a directory or file that cannot be written.
 fn advice(error: &std::io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            "free some space, or give another directory with --root-directory"
+            "free some space, or choose another directory with --root-directory"
         }
-        ErrorKind::FileTooLarge => "raise the limit on the size of files (ulimit -f)",
+        ErrorKind::FileTooLarge => "raise the file size limit (ulimit -f)",
         ErrorKind::PermissionDenied => {
-            "make it writable for this user, or give another directory with --root-directory"
+            "make it writable for this user, or choose another directory with --root-directory"
         }
         ErrorKind::ReadOnlyFilesystem => {
-            "mount it writable, or give another directory with --root-directory"
+            "mount it writable, or choose another directory with --root-directory"
         }
-        _ => "give a directory that you can write, with --root-directory",
+        _ => "choose a writable directory with --root-directory",
     }
 }
 
-/// A root directory that this process holds. Dropping it lets go.
+/// A root directory locked by this process. Dropping it releases the lock.
 pub struct RootDir {
     path: PathBuf,
     _lock: File,
 }
 
 impl RootDir {
-    /// Makes the directory (0700) when it is not there, and takes its lock.
+    /// Creates the directory with mode 0700 if necessary, and locks it.
     pub fn open(path: &Path, store_in_root: bool) -> Result<Self, Error> {
         let fail = |source| Error::Directory { path: path.to_owned(), source };
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(fail)?;
@@ -71,7 +72,7 @@ impl RootDir {
         if store_in_root && path.join("etcd-server").exists() && !path.join(STORE_FILE).exists() {
             return Err(Error::GoKcp { path });
         }
-        // SQLite takes an empty file for a new database.
+        // SQLite treats an empty file as a new database.
         let is_missing = || path.join(STORE_FILE).metadata().map_or(true, |found| found.len() == 0);
         if store_in_root && path.join(USED_FILE).exists() && is_missing() {
             return Err(Error::StoreMissing { path });
@@ -84,15 +85,15 @@ impl RootDir {
         &self.path
     }
 
-    /// Notes that the embedded store holds what somebody may miss.
-    pub fn note_used(&self) -> Result<(), Error> {
+    /// Records that the embedded store may now contain user data.
+    pub fn mark_used(&self) -> Result<(), Error> {
         let path = self.path.join(USED_FILE);
         if path.exists() {
             return Ok(());
         }
         let content = format!(
-            "The objects of this server are in {STORE_FILE}. While this file is here, the server does \
-             not start without them.\n"
+            "This server's objects are stored in {STORE_FILE}. While this file exists, the \
+             server refuses to start without that database.\n"
         );
         write_atomically(&path, content.as_bytes(), 0o600)
     }
@@ -118,18 +119,18 @@ fn lock(root: &Path) -> Result<File, Error> {
         let _ = file.read_to_string(&mut pid);
         return Err(Error::InUse { path: root.to_owned(), pid: pid.trim().to_owned() });
     }
-    // In place: a full disk has no new block for it.
+    // Overwrite in place, so that this also works on a full disk.
     let pid = format!("{}\n", std::process::id());
     file.write_all_at(pid.as_bytes(), 0).map_err(fail)?;
     file.set_len(pid.len() as u64).map_err(fail)?;
     Ok(file)
 }
 
-/// Writes a file so that a reader sees the old content or the new, never a part, and power loss
-/// does not undo it. One that is as it should be stays, so that a start needs no space for it.
+/// Writes a file atomically and durably. A file that already has this content and mode is left
+/// alone, so that the server can start on a full disk.
 pub fn write_atomically(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
     let has_mode = || path.metadata().is_ok_and(|m| m.permissions().mode() & 0o777 == mode);
-    if has_mode() && std::fs::read(path).is_ok_and(|there| there == content) {
+    if has_mode() && std::fs::read(path).is_ok_and(|existing| existing == content) {
         return Ok(());
     }
     let fail = |source| Error::Write { path: path.to_owned(), source };
@@ -157,8 +158,8 @@ pub fn write_atomically(path: &Path, content: &[u8], mode: u32) -> Result<(), Er
     })
 }
 
-/// The content, or `None` when there is no such file.
-pub fn read_if_there(path: &Path) -> std::io::Result<Option<Vec<u8>>> {
+/// Reads a file, returning `None` if it does not exist.
+pub fn read_if_exists(path: &Path) -> std::io::Result<Option<Vec<u8>>> {
     match std::fs::read(path) {
         Ok(content) => Ok(Some(content)),
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
@@ -171,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_holder_is_told_the_pid() {
+    fn lock_error_includes_holder_pid() {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path().join("a/b");
         let held = RootDir::open(&root, true).unwrap();
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn go_kcp_data_is_refused() {
+    fn rejects_go_kcp_data() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir(dir.path().join("etcd-server")).unwrap();
         assert!(matches!(RootDir::open(dir.path(), true), Err(Error::GoKcp { .. })));
@@ -192,13 +193,13 @@ mod tests {
     }
 
     #[test]
-    fn a_database_that_was_used_must_be_there() {
+    fn rejects_missing_database_after_use() {
         let dir = tempfile::tempdir().unwrap();
         let open = |embedded| RootDir::open(dir.path(), embedded).map(|_| ());
-        // A start that failed may have left anything but the mark.
+        // A failed start may leave other files behind, but never the marker.
         open(true).unwrap();
         open(true).unwrap();
-        RootDir::open(dir.path(), true).unwrap().note_used().unwrap();
+        RootDir::open(dir.path(), true).unwrap().mark_used().unwrap();
         for content in [None, Some("")] {
             if let Some(content) = content {
                 std::fs::write(dir.path().join(STORE_FILE), content).unwrap();
@@ -212,13 +213,13 @@ mod tests {
     }
 
     #[test]
-    fn files_are_replaced_whole() {
+    fn replaces_files_atomically() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x");
         write_atomically(&path, b"one", 0o600).unwrap();
         write_atomically(&path, b"two", 0o600).unwrap();
-        assert_eq!(read_if_there(&path).unwrap().unwrap(), b"two");
+        assert_eq!(read_if_exists(&path).unwrap().unwrap(), b"two");
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
-        assert_eq!(read_if_there(&dir.path().join("y")).unwrap(), None);
+        assert_eq!(read_if_exists(&dir.path().join("y")).unwrap(), None);
     }
 }

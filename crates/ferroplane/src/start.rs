@@ -1,4 +1,4 @@
-//! `ferroplane start`: from flags to a server that is ready, and to its end.
+//! `ferroplane start`: builds the server from its options, runs it and shuts it down.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use fp_auth::Authenticator;
-use fp_auth::authenticate::{Chain, ClientCert, TokenFile};
+use fp_auth::authenticate::{CertAuthenticator, Chain, TokenFile};
+use fp_controllers::context::ControllerContext;
 use fp_controllers::routes;
 use fp_controllers::table::CONTROLLERS;
-use fp_controllers::world::World;
 use fp_http::health::{Health, Scope};
-use fp_http::{Server, Starting};
+use fp_http::{Server, StartupGate};
 use fp_informer::Informer;
 use fp_kcp::indexes::Indexes;
 use fp_keyspace::Layout;
-use fp_net::{BindOptions, Listener, PemPair, Tls, TlsOptions};
+use fp_net::{BindOptions, CertAndKey, Listener, Tls, TlsOptions};
 use fp_object::json::STACK_BYTES;
 use fp_registry::store::StoreBackend;
 use fp_roll::process::{EXPECT_DATA, MAX_CONNECTIONS};
@@ -31,29 +31,30 @@ use tracing::warn;
 use crate::address::{self, Urls};
 use crate::admin::{self, Accounts};
 use crate::audit::AuditOptions;
-use crate::content::Content;
-use crate::ending::{Running, stop_signals};
-use crate::leading::{Duties, IDENTITY, Leading, StartControllers};
-use crate::options::shutdown::Ending;
+use crate::leadership::{IDENTITY, LeaderTasks, Leadership, StartControllers};
+use crate::object_reader::ObjectReader;
+use crate::options::shutdown::ShutdownOptions;
 use crate::options::{Options, StoreChoice};
 use crate::progress::Progress;
 use crate::root_dir::{self, RootDir};
+use crate::shutdown::{RunningServer, stop_signals};
 use crate::{
-    bootstrap, guards, issuer, keys, logging, metrics, mounts, surface, threads, traces, version,
+    bootstrap, issuer, keys, logging, metrics, mounts, surface, threads, traces, unenforced,
+    version,
 };
 
-/// A start that takes longer than this no longer holds its log back.
-const HOLD_MAX: Duration = Duration::from_secs(10);
+/// Log buffering stops if a startup step takes longer than this.
+const LOG_BUFFERING_MAX: Duration = Duration::from_secs(10);
 const N_STEPS: usize = 6;
-/// Recent events that the store keeps in memory, in bytes. The informer has its own, so these are
-/// only for the pump that feeds it.
+/// The size of the store's in-memory buffer of recent events. Only the pump uses it, because the
+/// informer has its own.
 const STORE_RING_BYTES: usize = 4 << 20;
 const N_READERS: usize = 3;
 /// The history that background compaction keeps.
 const COMPACT_KEEP: Duration = Duration::from_secs(600);
 const COMPACT_KEEP_REVISIONS: u32 = 1000;
 
-/// Runs the server until it is told to stop.
+/// Runs the server until it receives a stop signal.
 pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
     let mut progress = Progress::new(N_STEPS);
     for warning in warnings {
@@ -64,10 +65,11 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
         None => None,
     };
     let (runtime, background) = (threads::for_requests()?, threads::for_controllers()?);
-    // The main thread reads the store's objects, and its stack is whatever `ulimit -s` says.
+    // Loading the store's objects needs a known stack size, but the main thread's depends on
+    // `ulimit -s`.
     let main =
         || runtime.block_on(serve(options, root.as_ref(), background.handle(), &mut progress));
-    let ended = std::thread::scope(|scope| {
+    let result = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().name("main".into()).stack_size(STACK_BYTES);
         let thread = thread.spawn_scoped(scope, main).context("start threads")?;
         thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -75,7 +77,7 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
     for runtime in [background, runtime] {
         runtime.shutdown_timeout(Duration::from_secs(1));
     }
-    ended
+    result
 }
 
 async fn serve(
@@ -85,11 +87,11 @@ async fn serve(
     progress: &mut Progress,
 ) -> Result<()> {
     let host = address::external_host(options);
-    let pair = serving_pair(options, &host)?;
+    let cert = serving_cert(options, &host)?;
     let account_keys =
         keys::service_account_keys(root.map(RootDir::path), &options.service_account_keys)?;
-    let tls = tls_options(options, &pair)?;
-    let tls = Arc::new(Tls::new(&tls).with_context(|| tls_files(options))?);
+    let tls = tls_options(options, &cert)?;
+    let tls = Arc::new(Tls::new(&tls).with_context(|| tls_error_context(options))?);
     let accounts = accounts(options, root)?;
     let auditor = options.audit.as_ref().map(AuditOptions::start).transpose()?;
     progress.step("Keys and certificates");
@@ -101,9 +103,9 @@ async fn serve(
     let bound = listener.addr();
     let urls = address::urls(options, &host, bound);
     if let Some(accounts) = &accounts {
-        accounts.write(&urls.external, &pair.certificate)?;
+        accounts.write(&urls.external, &cert.certificate)?;
     }
-    let starting = Starting::default();
+    let starting = StartupGate::default();
     let handler = starting.clone();
     let serving = fp_net::serve(listener, tls, options.tls.h2_streams_max, move |request, peer| {
         handler.clone().handle(request, peer)
@@ -122,8 +124,8 @@ async fn serve(
         Layout::new(&options.prefix, fp_builtin::resources().iter().cloned()),
     ));
     let pump = log_if_slow(pin!(backend.load())).await.context("read the store")?;
-    check_not_lost(&informer)?;
-    guards::check(&informer, &options.accept_unenforced)?;
+    check_store_not_lost(&informer)?;
+    unenforced::check(&informer, &options.accept_unenforced)?;
     let pump = tokio::spawn(pump.run());
     progress.step(&format!("Store read at revision {}", informer.revision()));
 
@@ -148,79 +150,83 @@ async fn serve(
         started: fp_go::time::now(),
         external_address: urls.external_address.clone(),
         goaway_chance: options.goaway_chance,
-        stays_ready: options.ending.leaves_idle_connections(),
+        stays_ready: options.shutdown.leaves_idle_connections(),
     });
     metrics::register(SHARD, backend.clone(), indexes.clone())?;
     let usage_log = background.spawn(metrics::log_expensive_workspaces(surface.clone()));
     starting.finish(server.clone());
-    let root_ca = root_ca(options, &pair)?;
-    let duties = Arc::new(Duties {
+    let root_ca = root_ca(options, &cert)?;
+    let leader_tasks = Arc::new(LeaderTasks {
         start_controllers: controllers(&informer, &indexes, &urls, root_ca, background.clone()),
         bootstrap: bootstrap_config(options, &urls),
-        content: Content(informer.clone()),
+        reader: ObjectReader(informer.clone()),
         surface,
     });
-    let leading = match &options.election {
-        // As in kcp: a server without controllers has nothing to be elected for.
-        _ if !options.run_controllers => Leading::Never,
-        None => Leading::Always((duties.start_controllers)(duties.controllers_client())),
-        Some(election) => Leading::stand(election, duties.clone(), informer.clone()),
+    let leadership = match &options.election {
+        // As in kcp, a server without controllers does not take part in the election.
+        _ if !options.run_controllers => Leadership::Never,
+        None => {
+            Leadership::Always((leader_tasks.start_controllers)(leader_tasks.controllers_client()))
+        }
+        Some(election) => Leadership::campaign(election, leader_tasks.clone(), informer.clone()),
     };
-    progress.step(match &leading {
-        Leading::Elected { .. } => "Serving; standing for leader",
-        Leading::Always(_) | Leading::Never => "Serving; controllers started",
+    progress.step(match &leadership {
+        Leadership::Elected { .. } => "Serving; leader election started",
+        Leadership::Always(_) | Leadership::Never => "Serving; controllers started",
     });
 
-    let elected = leading.is_elected();
-    let mut running = Running { serving, server, leading, pump, store, auditor, usage_log };
+    let uses_election = leadership.uses_election();
+    let mut running =
+        RunningServer { serving, server, leadership, pump, store, auditor, usage_log };
     let mut stop = stop_signals()?;
-    let client = duties.server_client();
+    let client = leader_tasks.server_client();
     let bootstrapping = pin!(async {
-        if elected {
-            bootstrap::completed(&duties.bootstrap, &duties.content).await;
+        if uses_election {
+            bootstrap::wait_until_complete(&leader_tasks.bootstrap, &leader_tasks.reader).await;
             return Ok(());
         }
-        bootstrap::run(&duties.bootstrap, &duties.content, &client).await
+        bootstrap::run(&leader_tasks.bootstrap, &leader_tasks.reader, &client).await
     });
     tokio::select! {
         outcome = log_if_slow(bootstrapping) => {
             if let Err(error) = outcome {
-                running.end(Ending::default()).await;
+                running.shut_down(ShutdownOptions::default()).await;
                 return Err(error.into());
             }
         }
-        why = running.broken() => return Err(running.give_up(why).await),
+        reason = running.wait_for_failure() => return Err(running.abort(reason).await),
         _ = stop.recv() => {
-            logging::release();
-            running.end(Ending::default()).await;
+            logging::stop_buffering();
+            running.shut_down(ShutdownOptions::default()).await;
             return Ok(());
         }
     }
     ready.store(true, Ordering::Release);
-    progress.step("Content of root and the system workspaces is there");
-    // The last step that can be refused: until then the reason is all that is said.
+    progress.step("Root and system workspaces bootstrapped");
+    // This is the last step that can fail. Logs stay buffered until it is done, so that a failure
+    // only prints its error.
     if let Err(error) = report_port(root, options, bound) {
-        running.end(Ending::default()).await;
+        running.shut_down(ShutdownOptions::default()).await;
         return Err(error);
     }
     if let Some(root) = root.filter(|_| options.store == StoreChoice::Embedded)
-        && let Err(error) = root.note_used()
+        && let Err(error) = root.mark_used()
     {
-        warn!(%error, "note that the database is in use");
+        warn!(%error, "cannot mark the database as used");
     }
-    logging::release();
+    logging::stop_buffering();
     progress.ready(&urls.external, options.kubeconfig.as_deref().filter(|_| accounts.is_some()));
     tokio::select! {
         _ = stop.recv() => {}
-        why = running.broken() => return Err(running.give_up(why).await),
+        reason = running.wait_for_failure() => return Err(running.abort(reason).await),
     }
-    running.end(options.ending).await;
+    running.shut_down(options.shutdown).await;
     Ok(())
 }
 
 /// A slot whose database has been lost must not start empty: clients would think that all their
 /// objects have been deleted.
-fn check_not_lost(informer: &Informer) -> Result<()> {
+fn check_store_not_lost(informer: &Informer) -> Result<()> {
     let has_data =
         || informer.tables().iter().any(|t| informer.visit(t, None, 1, |_| {}).is_some());
     ensure!(
@@ -230,12 +236,12 @@ fn check_not_lost(informer: &Informer) -> Result<()> {
     Ok(())
 }
 
-/// Runs a startup step. If the step is slow, prints the log messages that were held back.
+/// Runs a startup step. If it is slow, prints the buffered logs.
 async fn log_if_slow<F: Future>(mut step: Pin<&mut F>) -> F::Output {
-    match tokio::time::timeout(HOLD_MAX, step.as_mut()).await {
+    match tokio::time::timeout(LOG_BUFFERING_MAX, step.as_mut()).await {
         Ok(outcome) => outcome,
         Err(_) => {
-            logging::release();
+            logging::stop_buffering();
             step.await
         }
     }
@@ -254,7 +260,7 @@ fn accounts(options: &Options, root: Option<&RootDir>) -> Result<Option<Accounts
 }
 
 fn authenticator(options: &Options, accounts: Option<&Accounts>) -> Result<Arc<dyn Authenticator>> {
-    let mut authenticators: Vec<Arc<dyn Authenticator>> = vec![Arc::new(ClientCert)];
+    let mut authenticators: Vec<Arc<dyn Authenticator>> = vec![Arc::new(CertAuthenticator)];
     if let Some(accounts) = accounts {
         authenticators.push(Arc::new(accounts.authenticator()));
     }
@@ -264,42 +270,47 @@ fn authenticator(options: &Options, accounts: Option<&Accounts>) -> Result<Arc<d
     Ok(Arc::new(Chain { authenticators, anonymous: options.anonymous }))
 }
 
-fn serving_pair(options: &Options, host: &str) -> Result<keys::Pair> {
-    Ok(match &options.tls.pair {
-        Some((certificate, key)) => keys::read_pair(certificate, key)?,
-        None => {
-            keys::serving_pair(options.tls.cert_dir.as_deref(), &address::certificate_names(host))?
-        }
+fn serving_cert(options: &Options, host: &str) -> Result<keys::CertAndKey> {
+    Ok(match &options.tls.cert_and_key {
+        Some((certificate, key)) => keys::read_cert_and_key(certificate, key)?,
+        None => keys::load_or_create_serving_cert(
+            options.tls.cert_dir.as_deref(),
+            &address::certificate_names(host),
+        )?,
     })
 }
 
-/// The files that TLS uses, for error messages.
-fn tls_files(options: &Options) -> String {
+/// Describes the TLS files, as context for an error.
+fn tls_error_context(options: &Options) -> String {
     if let Some(client_ca) = &options.tls.client_ca {
-        return format!("serve TLS, with --client-ca-file={}", client_ca.display());
+        return format!("cannot serve TLS with --client-ca-file={}", client_ca.display());
     }
-    match (&options.tls.pair, &options.tls.cert_dir) {
+    match (&options.tls.cert_and_key, &options.tls.cert_dir) {
         (Some((certificate, key)), _) => {
-            format!("serve with {} and {}", certificate.display(), key.display())
+            format!("cannot serve with {} and {}", certificate.display(), key.display())
         }
         (None, Some(dir)) => format!(
-            "serve with apiserver.crt and apiserver.key of {} (remove both, and new ones are made)",
+            "cannot serve with apiserver.crt and apiserver.key in {} (remove both to generate \
+             new ones)",
             dir.display()
         ),
-        (None, None) => "serve with a new certificate".to_owned(),
+        (None, None) => "cannot serve with a new certificate".to_owned(),
     }
 }
 
-fn tls_options(options: &Options, pair: &keys::Pair) -> Result<TlsOptions> {
-    let pem =
-        |pair: &keys::Pair| PemPair { chain: pair.certificate.clone(), key: pair.key.clone() };
-    let read =
-        |path: &PathBuf| std::fs::read(path).with_context(|| format!("read {}", path.display()));
+fn tls_options(options: &Options, cert: &keys::CertAndKey) -> Result<TlsOptions> {
+    let pem = |cert: &keys::CertAndKey| CertAndKey {
+        chain: cert.certificate.clone(),
+        key: cert.key.clone(),
+    };
+    let read = |path: &PathBuf| {
+        std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+    };
     let sni = options.tls.sni.iter().map(|(certificate, key, names)| {
-        Ok((names.clone(), pem(&keys::read_pair(certificate, key)?)))
+        Ok((names.clone(), pem(&keys::read_cert_and_key(certificate, key)?)))
     });
     Ok(TlsOptions {
-        default: pem(pair),
+        default: pem(cert),
         sni: sni.collect::<Result<_>>()?,
         client_ca: options.tls.client_ca.as_ref().map(read).transpose()?,
         min_version: if options.tls.tls13_only { "VersionTLS13".into() } else { String::new() },
@@ -309,11 +320,14 @@ fn tls_options(options: &Options, pair: &keys::Pair) -> Result<TlsOptions> {
     })
 }
 
-/// The CA bundle that is published in namespaces: the one given, else what clients verify us by.
-fn root_ca(options: &Options, pair: &keys::Pair) -> Result<String> {
+/// Returns the CA bundle to publish in namespaces: `--root-ca-file`, or else the serving
+/// certificate chain.
+fn root_ca(options: &Options, cert: &keys::CertAndKey) -> Result<String> {
     let pem = match &options.root_ca {
-        Some(path) => std::fs::read(path).with_context(|| format!("read {}", path.display()))?,
-        None => pair.certificate.clone(),
+        Some(path) => {
+            std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?
+        }
+        None => cert.certificate.clone(),
     };
     String::from_utf8(pem).context("the root CA bundle is not text")
 }
@@ -334,27 +348,29 @@ async fn open_store(options: &Options, root: Option<&RootDir>) -> Result<Arc<dyn
         (StoreChoice::Sqlite(path), _) => SqliteStore::open(path, tuning)?,
         (StoreChoice::Embedded, Some(root)) => SqliteStore::open(&root.store_file(), tuning)?,
         (StoreChoice::Embedded, None) => {
-            unreachable!("options refuse embedded without a root directory")
+            unreachable!("the embedded store requires a root directory")
         }
     })
 }
 
 fn health(backend: &Arc<StoreBackend>, ready: &Arc<AtomicBool>) -> Health {
     let ready = ready.clone();
-    let (followed, backend) = (backend.clone(), backend.clone());
+    let (sync_backend, backend) = (backend.clone(), backend.clone());
     let bootstrapped = Arc::new(move || match ready.load(Ordering::Acquire) {
         true => Ok(()),
         false => Err("not finished".to_owned()),
     });
-    let store = Arc::new(move || backend.condition().store());
-    let informed = Arc::new(move || followed.condition().memory(followed.informer().revision()));
+    let store = Arc::new(move || backend.health().check_store());
+    let informer_sync =
+        Arc::new(move || sync_backend.health().check_informer(sync_backend.informer().revision()));
     Health::new()
         .with("store", Scope::Ready, store)
-        .with("informer-sync", Scope::Ready, informed)
+        .with("informer-sync", Scope::Ready, informer_sync)
         .with("poststarthook/kcp-bootstrap-policy", Scope::Ready, bootstrapped)
 }
 
-/// What starts the controllers, as often as this server comes to lead.
+/// Returns a function that starts the controllers. It is called each time this server becomes the
+/// leader.
 fn controllers(
     informer: &Arc<Informer>,
     indexes: &Indexes,
@@ -364,7 +380,7 @@ fn controllers(
 ) -> StartControllers {
     let (informer, tiers) = (informer.clone(), indexes.tiers.clone());
     let (types, paths) = (indexes.type_lookup(), indexes.paths.clone());
-    let config = fp_controllers::world::Config {
+    let config = fp_controllers::context::Config {
         shard_name: SHARD.into(),
         base_url: urls.base.clone(),
         external_url: urls.external.clone(),
@@ -372,7 +388,7 @@ fn controllers(
         root_ca_pem,
     };
     Box::new(move |client| {
-        let world = Arc::new(World {
+        let context = Arc::new(ControllerContext {
             informer: informer.clone(),
             paths: paths.clone(),
             tiers: tiers.clone(),
@@ -382,12 +398,12 @@ fn controllers(
             owners: Default::default(),
             config: config.clone(),
         });
-        let _tasks_run_there = background.enter();
-        routes::start(CONTROLLERS, &world, &informer)
+        let _runtime_guard = background.enter();
+        routes::start(CONTROLLERS, &context, &informer)
     })
 }
 
-/// The one shard that is served.
+/// The only supported shard name.
 const SHARD: &str = "root";
 
 fn bootstrap_config(options: &Options, urls: &Urls) -> fp_kcp::bootstrap::Config {
@@ -402,8 +418,9 @@ fn bootstrap_config(options: &Options, urls: &Urls) -> fp_kcp::bootstrap::Config
     }
 }
 
-/// With `--experimental-bind-free-port`: one line on stdout, and the file `port` in the root.
-/// With an election, the file `identity` lets a roll release the Lease if this process dies.
+/// With `--experimental-bind-free-port`, prints the port and writes it to the file `port` in the
+/// root directory. With leader election, also writes the file `identity`, which lets a roll release
+/// the Lease if this process dies.
 fn report_port(root: Option<&RootDir>, options: &Options, bound: SocketAddr) -> Result<()> {
     if options.port != 0 {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `ferroplane store`: an etcd v3 endpoint over a store, in kine's place.
+//! `ferroplane store`: serves a store over the etcd v3 API, as a replacement for kine.
 
 pub mod command;
 mod flags;
@@ -13,37 +13,38 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use fp_base::Revision;
 use fp_etcd::Endpoint;
-use fp_net::{BindOptions, Listener, PemPair, Serving, Tls, TlsOptions};
+use fp_net::{BindOptions, CertAndKey, Listener, ServerHandle, Tls, TlsOptions};
 use fp_store::{CachedStore, MemoryStore, Store};
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
 use tracing::{info, warn};
 
 pub use self::command::command;
-pub use self::flags::Given;
+pub use self::flags::Args;
 pub use self::options::Options;
 use self::options::{Backend, Listen, MetricsListen, TlsFiles};
 pub use self::tools::run as run_tool;
-use crate::ending::stop_signals;
 use crate::keys;
+use crate::shutdown::stop_signals;
 
-/// How long requests in flight are waited for when the server ends.
-const DRAIN: Duration = Duration::from_secs(10);
-/// Streams of one connection: a client of etcd opens one per watch and waits when it may not.
+/// How long shutdown waits for in-flight requests.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// The maximum number of streams per connection. An etcd client opens one per watch, and blocks at
+/// the limit.
 const STREAMS_MAX: u32 = 100_000;
-/// Recent events that the store keeps in memory for watchers, in bytes.
+/// The size of the store's in-memory buffer of recent events for watchers.
 const RING_BYTES: usize = 8 << 20;
 const N_READERS: usize = 3;
 
-/// Serves until it is told to stop.
+/// Serves until a stop signal is received.
 pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
     for warning in warnings {
         warn!("{warning}");
     }
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.context("start threads")?;
-    let ended = runtime.block_on(serve(options));
+    let result = runtime.block_on(serve(options));
     runtime.shutdown_timeout(Duration::from_secs(1));
-    ended
+    result
 }
 
 async fn serve(options: &Options) -> Result<()> {
@@ -58,7 +59,7 @@ async fn serve(options: &Options) -> Result<()> {
     let endpoint = Endpoint::new(fp_etcd::Config {
         store: store.clone(),
         version: options.version.clone(),
-        // As etcd has it: a request is no longer than a value may be.
+        // As in etcd, requests and values have the same size limit.
         request_bytes_max: fp_store::VALUE_BYTES_MAX,
         progress_interval: options.progress_interval,
         scheme: if tls.is_some() { "https" } else { "http" },
@@ -69,30 +70,33 @@ async fn serve(options: &Options) -> Result<()> {
     let handler = move |request, peer| handler.clone().handle(request, peer);
     let serving = match tls {
         Some(tls) => fp_net::serve(listener, tls, STREAMS_MAX, handler),
-        None => fp_net::serve_clear(listener, STREAMS_MAX, handler),
+        None => fp_net::serve_plaintext(listener, STREAMS_MAX, handler),
     };
     let line = format!("Ready at {url} on {}\n", options.backend);
-    // Who started it may have closed the pipe, and wants it to serve all the same.
+    // Keep serving even if the parent process has closed the pipe.
     let _ = std::io::Write::write_all(&mut std::io::stdout().lock(), line.as_bytes());
     tokio::select! {
         _ = stop.recv() => {}
-        why = store.ended() => bail!("the store has ended: {why}"),
-        () = serving.ended() => bail!("the listener has ended"),
+        why = store.stopped() => bail!("the store has stopped: {why}"),
+        () = serving.stopped() => bail!("the listener has stopped"),
     }
     info!("stopping");
     endpoint.stop();
-    let cut = serving.drain(DRAIN).await;
-    if cut.n_cut > 0 {
-        warn!(connections = cut.n_cut as u64, "cut what was still busy");
+    let drained = serving.drain(DRAIN_TIMEOUT).await;
+    if drained.n_aborted > 0 {
+        warn!(
+            connections = drained.n_aborted as u64,
+            "closed connections that did not drain in time"
+        );
     }
     if let Some(metrics) = metrics {
-        metrics.drain(DRAIN).await;
+        metrics.drain(DRAIN_TIMEOUT).await;
     }
     store.close().await;
     Ok(())
 }
 
-/// Where clients reach the server.
+/// Returns the URL at which clients reach the server.
 fn url(listen: &Listen, bound: SocketAddr, tls: bool) -> String {
     match listen {
         Listen::Unix(path) => format!("unix://{}", path.display()),
@@ -105,13 +109,13 @@ async fn open(options: &Options) -> Result<Arc<dyn Store>> {
         n_readers: N_READERS,
         ring_bytes_max: RING_BYTES,
         compact_interval: options.compact_interval,
-        // As kine: what was written since the last round is kept.
+        // As in kine, keep everything written since the previous compaction.
         compact_keep: options.compact_interval.unwrap_or_default(),
         compact_keep_revisions: options.compact_min_retain,
     };
     let store: Arc<dyn Store> = match &options.backend {
         Backend::Memory => return Ok(MemoryStore::starting_at(Revision(1))),
-        Backend::Etcd(_) => unreachable!("options refuse to serve an etcd"),
+        Backend::Etcd(_) => unreachable!("option validation rejects etcd endpoints"),
         Backend::Postgres(dsn) => PostgresStore::open((**dsn).clone(), tuning).await?,
         Backend::Sqlite(path) => open_sqlite(path, tuning)?,
     };
@@ -122,20 +126,20 @@ async fn open(options: &Options) -> Result<Arc<dyn Store>> {
 }
 
 fn open_sqlite(path: &Path, tuning: Tuning) -> Result<Arc<SqliteStore>> {
-    if let Some(folder) = path.parent().filter(|folder| *folder != Path::new("")) {
-        std::fs::create_dir_all(folder).with_context(|| format!("make {}", folder.display()))?;
+    if let Some(dir) = path.parent().filter(|dir| *dir != Path::new("")) {
+        std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     }
     Ok(SqliteStore::open(path, tuning)?)
 }
 
 fn tls(files: &TlsFiles) -> Result<Tls> {
-    let pair = keys::read_pair(&files.cert, &files.key)?;
+    let cert = keys::read_cert_and_key(&files.cert, &files.key)?;
     let ca = files
         .trusted_ca
         .as_ref()
-        .map(|path| std::fs::read(path).with_context(|| format!("read {}", path.display())));
+        .map(|path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display())));
     Ok(Tls::new(&TlsOptions {
-        default: PemPair { chain: pair.certificate, key: pair.key },
+        default: CertAndKey { chain: cert.certificate, key: cert.key },
         sni: Vec::new(),
         client_ca: ca.transpose()?,
         min_version: String::new(),
@@ -145,21 +149,22 @@ fn tls(files: &TlsFiles) -> Result<Tls> {
     })?)
 }
 
-/// The port of its own for `/metrics`. kine serves on where its default is taken, and so do we.
+/// Serves `/metrics` on a separate port. As in kine, it is not an error if the default port is in
+/// use.
 fn serve_metrics(
     options: &Options,
     endpoint: &Arc<Endpoint>,
     tls: Option<Arc<Tls>>,
-) -> Result<Option<Serving>> {
-    let (addr, given) = match options.metrics {
+) -> Result<Option<ServerHandle>> {
+    let (addr, is_explicit) = match options.metrics {
         MetricsListen::Off => return Ok(None),
-        MetricsListen::On { addr, given } => (addr, given),
+        MetricsListen::On { addr, is_explicit: given } => (addr, given),
     };
     let listener = match Listener::bind(addr, BindOptions::default()) {
         Ok(listener) => listener,
-        Err(error) if given => return Err(error.into()),
+        Err(error) if is_explicit => return Err(error.into()),
         Err(error) => {
-            warn!(%error, "no port of its own for metrics: --metrics-bind-address names another");
+            warn!(%error, "cannot bind the metrics port; choose another with --metrics-bind-address");
             return Ok(None);
         }
     };
@@ -169,12 +174,12 @@ fn serve_metrics(
         async move {
             let _: &hyper::body::Incoming = request.body();
             let path = if request.uri().path() == "/metrics" { "/metrics" } else { "" };
-            endpoint.page(path).await
+            endpoint.handle_http(path).await
         }
     };
     let tls = tls.filter(|_| !options.metrics_ignore_tls);
     Ok(Some(match tls {
         Some(tls) => fp_net::serve(listener, tls, 0, handler),
-        None => fp_net::serve_clear(listener, 0, handler),
+        None => fp_net::serve_plaintext(listener, 0, handler),
     }))
 }

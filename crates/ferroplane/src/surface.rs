@@ -1,35 +1,35 @@
-//! The shard's surface: everything below HTTP, wired.
+//! Assembles the shard's surface, which includes everything below the HTTP layer.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use fp_admission::Chain;
-use fp_admission::namespace::{Namespace, ReadNamespace};
+use fp_admission::namespace::{NamespaceState, ReadNamespace};
 use fp_admission::rbac_escalation::{RbacEscalation, RoleRules};
 use fp_auth::Authorizer;
 use fp_auth::rbac::Rbac;
 use fp_auth::union::{AllowGroups, AllowPaths, Union};
 use fp_base::{ClusterName, Gr};
 use fp_informer::Informer;
-use fp_kcp::admission::{self, Readers};
+use fp_kcp::admission::{self, PluginContext};
 use fp_kcp::indexes::Indexes;
 use fp_net::Dialer;
-use fp_net::dial::{Network, Post};
+use fp_net::dial::{Network, PostRequest};
 use fp_object::status::Status;
 use fp_registry::store::StoreBackend;
 use fp_verbs::Surface;
 use fp_verbs::limits::pool::Pool;
-use fp_verbs::outbound::{Outbound, Reply};
+use fp_verbs::webhook_client::{WebhookClient, WebhookResponse};
 use tracing::warn;
 
-use crate::content::Content;
+use crate::object_reader::ObjectReader;
 
 /// The members of this group may do everything (kcp's AlwaysAllowGroups).
 const MASTERS: &str = "system:masters";
-/// How long one webhook may take. A request itself ends after a minute.
+/// The timeout for one webhook call. The request as a whole times out after a minute.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Wires the surface of a shard.
+/// Builds the surface of a shard.
 pub fn wire(
     backend: Arc<StoreBackend>,
     informer: Arc<Informer>,
@@ -44,7 +44,7 @@ pub fn wire(
         Arc::new(indexes.authorizer()),
     ]));
     let pool = Arc::<Pool>::default();
-    let readers = Readers {
+    let context = PluginContext {
         clusters: indexes.clusters.clone(),
         objects: indexes.objects.clone(),
         paths: indexes.paths.clone(),
@@ -52,11 +52,11 @@ pub fn wire(
         exports: indexes.exports.clone(),
         rbac: indexes.rbac.clone(),
         tiers: indexes.tiers.clone(),
-        namespace: read_namespace(Content(informer)),
+        namespace: read_namespace(ObjectReader(informer)),
         authorizer: authorizer.clone(),
         pool: pool.clone(),
     };
-    let mut plugins = admission::plugins(&readers);
+    let mut plugins = admission::plugins(&context);
     let role_rules = role_rules(indexes.rbac.clone());
     plugins.push(Arc::new(RbacEscalation { authorizer: authorizer.clone(), role_rules }));
     Arc::new(Surface {
@@ -65,9 +65,9 @@ pub fn wire(
         authorizer,
         admission: Chain(plugins),
         backend,
-        outbound: outbound(outbound_networks),
-        converted: Arc::default(),
-        writers: Arc::default(),
+        webhook_client: outbound(outbound_networks),
+        conversion_cache: Arc::default(),
+        write_locks: Arc::default(),
         pool,
         gate: None,
         auditor,
@@ -75,41 +75,43 @@ pub fn wire(
     })
 }
 
-/// Calls of webhooks that users name. `allowed` are the internal networks that they may be in.
-fn outbound(allowed: Vec<Network>) -> Outbound {
+/// Returns the function that calls users' webhooks. `allowed` lists the internal networks that it
+/// may connect to.
+fn outbound(allowed: Vec<Network>) -> WebhookClient {
     let dialer = Arc::new(Dialer::new(allowed));
     Arc::new(move |webhook, body| {
         let dialer = dialer.clone();
         Box::pin(async move {
             let timeout = WEBHOOK_TIMEOUT;
-            let post = Post { url: &webhook.url, ca_bundle: &webhook.ca_bundle, body, timeout };
-            let answer = dialer.post(post).await.map_err(|error| {
-                warn!(%error, "call a webhook");
+            let post =
+                PostRequest { url: &webhook.url, ca_bundle: &webhook.ca_bundle, body, timeout };
+            let response = dialer.post(post).await.map_err(|error| {
+                warn!(%error, "webhook call failed");
                 error.for_user()
             })?;
-            Ok(Reply { code: answer.code, body: answer.body })
+            Ok(WebhookResponse { code: response.code, body: response.body })
         })
     })
 }
 
-/// Reads namespaces of memory: a write is in memory before it is answered, so this process's own
-/// are always seen.
-fn read_namespace(content: Content) -> ReadNamespace {
+/// Returns a function that reads namespaces from the informer. A write reaches the informer before
+/// it is acknowledged, so this process always sees its own writes.
+fn read_namespace(reader: ObjectReader) -> ReadNamespace {
     let gr = Gr::new("", "namespaces");
     Arc::new(move |cluster: ClusterName, name: String| {
-        let found = content.entry(&cluster, &gr, "", &name);
+        let found = reader.entry(&cluster, &gr, "", &name);
         Box::pin(async move {
             Ok::<_, Status>(match found {
-                None => Namespace::Missing,
-                Some(entry) if entry.deleting => Namespace::Terminating,
-                Some(_) => Namespace::Active,
+                None => NamespaceState::Missing,
+                Some(entry) if entry.deleting => NamespaceState::Terminating,
+                Some(_) => NamespaceState::Active,
             })
         })
     })
 }
 
-/// The rules of the role that a binding refers to, as its cluster sees them: its own roles and, as
-/// kcp has it, the ClusterRoles of `system:admin`.
+/// Returns a function that looks up the rules of a binding's role. As in kcp, it searches the
+/// cluster's own roles and then the ClusterRoles in `system:admin`.
 fn role_rules(rbac: Arc<Rbac>) -> RoleRules {
     let admin = ClusterName::system("admin");
     Arc::new(move |role| {

@@ -1,4 +1,4 @@
-//! Exports spans with OTLP over gRPC, as Kubernetes' `TracingConfiguration` describes.
+//! Exports spans with OTLP over gRPC, configured by a Kubernetes `TracingConfiguration`.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -19,10 +19,11 @@ const SERVICE: &str = "ferroplane";
 const MILLION: u32 = 1_000_000;
 const FLUSH_MAX: Duration = Duration::from_secs(2);
 
-/// Exports spans until it is dropped. When its queue is full, spans are lost; requests never wait.
+/// Exports spans until it is dropped. If its queue is full, it discards spans rather than delaying
+/// requests.
 pub struct Exporter {
     provider: SdkTracerProvider,
-    /// Drives the connection to the collector, also after the server's threads have stopped.
+    /// Drives the connection to the collector, even after the server's threads have stopped.
     _runtime: Runtime,
 }
 

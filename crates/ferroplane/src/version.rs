@@ -1,16 +1,16 @@
-//! What `/version` and `--version` say.
+//! The version reported by `/version` and `--version`.
 
 use fp_object::Value;
 use serde_json::json;
 
-/// The Kubernetes version that this server behaves as.
+/// The Kubernetes version that this server emulates.
 const MAJOR: &str = "1";
 const MINOR: &str = "36";
 
 /// A version that clients can parse.
 pub const GIT_VERSION: &str = concat!("v1.36.0+ferroplane-", env!("CARGO_PKG_VERSION"));
 
-/// `version.Info` of apimachinery.
+/// Returns the `/version` response (apimachinery's `version.Info`).
 pub fn document() -> Value {
     json!({
         "major": MAJOR,
@@ -29,7 +29,7 @@ pub fn document() -> Value {
     })
 }
 
-/// The processor by Go's name.
+/// Returns Go's name for the CPU architecture.
 fn goarch() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",

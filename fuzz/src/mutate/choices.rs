@@ -2,11 +2,11 @@
 
 use fastrand::Rng;
 
-/// The largest input, in bytes: seeds above it are left out, changes above it undone.
+/// The maximum input size. Larger seeds are dropped, and larger mutations fall back to their seed.
 pub const INPUT_BYTES_MAX: usize = 64 << 10;
 
-/// Numbers that are at an edge of something.
-pub(super) const NUMBERS: [&str; 18] = [
+/// Boundary values of common numeric types.
+pub(super) const BOUNDARY_NUMBERS: [&str; 18] = [
     "0",
     "-0",
     "1",
@@ -27,8 +27,8 @@ pub(super) const NUMBERS: [&str; 18] = [
     "4.9e-324",
 ];
 
-/// A range inside `..len`, mostly short; empty only when `len` is 0.
-pub(super) fn range(len: usize, rng: &mut Rng) -> std::ops::Range<usize> {
+/// Returns a random, usually short range within `..len`. It is only empty if `len` is 0.
+pub(super) fn random_range(len: usize, rng: &mut Rng) -> std::ops::Range<usize> {
     if len == 0 {
         return 0..0;
     }
@@ -37,9 +37,9 @@ pub(super) fn range(len: usize, rng: &mut Rng) -> std::ops::Range<usize> {
     from..from + rng.usize(1..=longest)
 }
 
-/// How often something of `size` bytes is repeated: mostly a few times, sometimes more often than
-/// is decent, never beyond what an input may have.
-pub(super) fn repeats(size: usize, rng: &mut Rng) -> usize {
+/// Picks how many times to repeat `size` bytes: usually a few, occasionally thousands, but never
+/// beyond [`INPUT_BYTES_MAX`].
+pub(super) fn repeat_count(size: usize, rng: &mut Rng) -> usize {
     let n = match rng.u8(..64) {
         0 => rng.usize(1_000..3_000),
         1..=5 => rng.usize(16..300),

@@ -1,43 +1,45 @@
-//! Changes JSON as a tree.
+//! Mutates JSON values structurally.
 
 use fastrand::Rng;
-use fp_object::json::length;
+use fp_object::json::encoded_len;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::choices::{NUMBERS, repeats};
+use super::choices::{BOUNDARY_NUMBERS, repeat_count};
 use super::text;
 
-/// The deepest that one change nests: with the rest of an input it stays readable.
+/// The maximum nesting that one mutation adds. It leaves room for the rest of the input within the
+/// parser's depth limit.
 const NEST_MAX: usize = 2_000;
 
-/// One change. `other` is what parts are taken from, `words` are keys.
-pub fn change(value: &mut Value, other: &Value, words: &[&str], rng: &mut Rng) {
-    let node = pick(value, rng);
+/// Applies one random mutation, which may copy subtrees from `other` and use `words` as keys or
+/// strings.
+pub fn mutate(value: &mut Value, other: &Value, words: &[&str], rng: &mut Rng) {
+    let node = random_node_mut(value, rng);
     match rng.u8(..12) {
-        0 | 1 => *node = scalar(words, rng),
-        2 | 3 => *node = part(other, rng).clone(),
+        0 | 1 => *node = random_scalar(words, rng),
+        2 | 3 => *node = random_node(other, rng).clone(),
         4 => {
-            let levels = repeats(1, rng).min(NEST_MAX);
+            let levels = repeat_count(1, rng).min(NEST_MAX);
             let inner = node.take();
             *node = nested(inner, levels, words, rng);
         }
         5 => {
-            let item = part(other, rng);
-            *node = Value::Array(vec![item.clone(); repeats(length(item), rng)]);
+            let item = random_node(other, rng);
+            *node = Value::Array(vec![item.clone(); repeat_count(encoded_len(item), rng)]);
         }
-        6 => long(node, rng),
+        6 => enlarge(node, rng),
         _ => match node {
-            Value::Object(map) => members(map, other, words, rng),
-            Value::Array(items) => list(items, other, rng),
-            Value::String(old) => *old = text::changed(old, "", words, 2, rng),
-            scalar_node => *scalar_node = scalar(words, rng),
+            Value::Object(map) => mutate_object(map, other, words, rng),
+            Value::Array(items) => mutate_array(items, other, rng),
+            Value::String(old) => *old = text::mutate(old, "", words, 2, rng),
+            scalar_node => *scalar_node = random_scalar(words, rng),
         },
     }
 }
 
-/// A node, more often near the root than not.
-fn pick<'v>(value: &'v mut Value, rng: &mut Rng) -> &'v mut Value {
+/// Picks a random node, with a bias towards the root.
+fn random_node_mut<'v>(value: &'v mut Value, rng: &mut Rng) -> &'v mut Value {
     if rng.u8(..5) == 0 {
         return value;
     }
@@ -51,33 +53,38 @@ fn pick<'v>(value: &'v mut Value, rng: &mut Rng) -> &'v mut Value {
     }
     let at = rng.usize(..n);
     match value {
-        Value::Object(map) => pick(map.values_mut().nth(at).expect("it is below the length"), rng),
-        Value::Array(items) => pick(&mut items[at], rng),
+        Value::Object(map) => {
+            random_node_mut(map.values_mut().nth(at).expect("the index is in bounds"), rng)
+        }
+        Value::Array(items) => random_node_mut(&mut items[at], rng),
         leaf => leaf,
     }
 }
 
-/// The same, of a tree that stays as it is.
-fn part<'v>(value: &'v Value, rng: &mut Rng) -> &'v Value {
+/// Like [`random_node_mut`], for a shared reference.
+fn random_node<'v>(value: &'v Value, rng: &mut Rng) -> &'v Value {
     if rng.u8(..5) == 0 {
         return value;
     }
     match value {
-        Value::Object(map) if !map.is_empty() => {
-            part(map.values().nth(rng.usize(..map.len())).expect("it is below the length"), rng)
+        Value::Object(map) if !map.is_empty() => random_node(
+            map.values().nth(rng.usize(..map.len())).expect("the index is in bounds"),
+            rng,
+        ),
+        Value::Array(items) if !items.is_empty() => {
+            random_node(&items[rng.usize(..items.len())], rng)
         }
-        Value::Array(items) if !items.is_empty() => part(&items[rng.usize(..items.len())], rng),
         leaf => leaf,
     }
 }
 
-fn scalar(words: &[&str], rng: &mut Rng) -> Value {
+fn random_scalar(words: &[&str], rng: &mut Rng) -> Value {
     let number = |text: &str| fp_object::json::decode_value(text.as_bytes()).map(|(v, _)| v);
     match rng.u8(..8) {
         0 => Value::Null,
         1 => rng.bool().into(),
-        2 | 3 => number(rng.choice(NUMBERS).unwrap_or("0")).unwrap_or_default(),
-        4 => rng.choice(NUMBERS).unwrap_or("0").into(),
+        2 | 3 => number(rng.choice(BOUNDARY_NUMBERS).unwrap_or("0")).unwrap_or_default(),
+        4 => rng.choice(BOUNDARY_NUMBERS).unwrap_or("0").into(),
         5 => rng.choice([json!([]), json!({}), json!("")]).unwrap_or_default(),
         _ => rng.choice(words).copied().unwrap_or("x").into(),
     }
@@ -86,34 +93,34 @@ fn scalar(words: &[&str], rng: &mut Rng) -> Value {
 fn nested(inner: Value, levels: usize, words: &[&str], rng: &mut Rng) -> Value {
     let key = rng.choice(words).copied().unwrap_or("x");
     let objects = rng.bool();
-    // The macro `json!` would copy what is below on every level.
-    (0..levels).fold(inner, |below, _| match objects {
-        true => Value::Object(Object::from_iter([(key.to_owned(), below)])),
-        false => Value::Array(vec![below]),
+    // Avoid `json!`, which would copy the whole subtree at every level.
+    (0..levels).fold(inner, |child, _| match objects {
+        true => Value::Object(Object::from_iter([(key.to_owned(), child)])),
+        false => Value::Array(vec![child]),
     })
 }
 
-/// More of the same.
-fn long(node: &mut Value, rng: &mut Rng) {
+/// Enlarges a node by repeating its contents.
+fn enlarge(node: &mut Value, rng: &mut Rng) {
     match node {
-        Value::String(text) => *text = text.repeat(repeats(text.len(), rng)),
+        Value::String(text) => *text = text.repeat(repeat_count(text.len(), rng)),
         Value::Array(items) => {
             if let Some(first) = items.first().cloned() {
-                let n = repeats(length(&first), rng);
+                let n = repeat_count(encoded_len(&first), rng);
                 items.extend(std::iter::repeat_n(first, n));
             }
         }
         Value::Object(map) => {
             if let Some(first) = map.values().next().cloned() {
-                let n = repeats(length(&first), rng);
+                let n = repeat_count(encoded_len(&first), rng);
                 map.extend((0..n).map(|at| (format!("k{at}"), first.clone())));
             }
         }
-        other => *other = json!("x".repeat(repeats(1, rng))),
+        other => *other = json!("x".repeat(repeat_count(1, rng))),
     }
 }
 
-fn members(map: &mut Object, other: &Value, words: &[&str], rng: &mut Rng) {
+fn mutate_object(map: &mut Object, other: &Value, words: &[&str], rng: &mut Rng) {
     let keys: Vec<String> = map.keys().cloned().collect();
     let key = rng.choice(&keys).cloned().unwrap_or_default();
     let word = rng.choice(words).copied().unwrap_or("x").to_owned();
@@ -124,18 +131,18 @@ fn members(map: &mut Object, other: &Value, words: &[&str], rng: &mut Rng) {
                 map.insert(word, value);
             }
         }
-        2 => drop(map.insert(word, part(other, rng).clone())),
-        _ => drop(map.insert(word, scalar(words, rng))),
+        2 => drop(map.insert(word, random_node(other, rng).clone())),
+        _ => drop(map.insert(word, random_scalar(words, rng))),
     }
 }
 
-fn list(items: &mut Vec<Value>, other: &Value, rng: &mut Rng) {
+fn mutate_array(items: &mut Vec<Value>, other: &Value, rng: &mut Rng) {
     let at = rng.usize(..=items.len());
     let here = at.min(items.len().saturating_sub(1));
     match rng.u8(..4) {
         0 => items.truncate(at),
         1 if !items.is_empty() => items.swap(0, here),
         2 if !items.is_empty() => items.insert(at, items[here].clone()),
-        _ => items.insert(at, part(other, rng).clone()),
+        _ => items.insert(at, random_node(other, rng).clone()),
     }
 }

@@ -1,14 +1,14 @@
-//! Server-side apply: managed fields, and applies and updates under any schema.
+//! Fuzzes server-side apply: managed fields, and applies and updates with arbitrary schemas.
 
-use fp_apply::updater::Kind;
-use fp_apply::{ConvertError, FieldManager, Managed, Set};
+use fp_apply::updater::Updater;
+use fp_apply::{ConvertError, FieldManager, ManagedFields, Set};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use super::input::{object, parts, text};
-use crate::{Shape, Target, seeds};
+use super::input::{object_arg, parse_args, str_arg};
+use crate::{FuzzTarget, InputFormat, seeds};
 
 const STEPS: &str = "tests/oracle/apply/steps.jsonl";
 const NOW: &str = "2020-01-01T00:00:00Z";
@@ -66,95 +66,102 @@ const WORDS: &[&str] = &[
     "default",
 ];
 
-/// The list of `metadata.managedFields`.
-pub const MANAGED_FIELDS: Target = Target {
+/// Checks that `metadata.managedFields` can be decoded again after encoding.
+pub const MANAGED_FIELDS: FuzzTarget = FuzzTarget {
     name: "managed_fields",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: WORDS,
     seeds: || {
-        let steps = seeds::lines(STEPS, 5).into_iter();
+        let steps = seeds::json_lines(STEPS, 5).into_iter();
         let lists = steps.map(|step| step["live"]["metadata"]["managedFields"].clone());
         let lists = lists.filter(Value::is_array).map(|list| json!({ "list": list }));
-        let deep = (0..1_500).fold(json!({}), |below, _| json!({"f:a": below}));
+        let deep = (0..1_500).fold(json!({}), |inner, _| json!({"f:a": inner}));
         let deep = json!({"list": [{"manager": "m", "operation": "Apply", "apiVersion": "v1",
             "fieldsType": "FieldsV1", "fieldsV1": deep}]});
-        seeds::encoded(lists.chain([deep]))
+        seeds::encode(lists.chain([deep]))
     },
     check: |input| {
-        let Some(parts) = parts(input) else { return };
-        let Some(Value::Array(list)) = parts.get("list") else { return };
+        let Some(args) = parse_args(input) else { return };
+        let Some(Value::Array(list)) = args.get("list") else { return };
         for fields in list.iter().filter_map(|entry| entry.get("fieldsV1")) {
             let Ok(set) = Set::from_value(fields) else { continue };
-            let again = Set::from_value(&set.to_value()).expect("what is written is read");
+            let again = Set::from_value(&set.to_value()).expect("decode the encoded value");
             assert_eq!(again, set);
             assert!(set.is_subset(&again) && set.clone().difference(&again).is_empty());
         }
-        let Ok(managed) = Managed::decode(list) else { return };
+        let Ok(managed) = ManagedFields::decode(list) else { return };
         let mut object = Object::new();
         managed.encode_into(&mut object);
         let written = object.remove_at(&["metadata", "managedFields"]);
         let written = written.as_ref().and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-        let _ = Managed::decode(written).expect("what is written is read");
+        let _ = ManagedFields::decode(written).expect("decode the encoded value");
     },
 };
 
-/// One write of one manager, as an apply and as an update.
-pub const APPLY: Target = Target {
+/// Runs one write as both an update and an apply, and checks that the apply is idempotent.
+pub const APPLY: FuzzTarget = FuzzTarget {
     name: "apply",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: WORDS,
     seeds: || {
-        let kinds = seeds::file("tests/tools/applyoracle/schemas.json");
+        let kinds = seeds::json_file("tests/tools/applyoracle/schemas.json");
         let seed = |step: Value| {
             let kind = step["kind"].as_str()?;
             let schema = &kinds[kind]["versions"][step["version"].as_str()?];
             Some(json!({"schema": schema, "live": step["live"], "object": step["object"],
                 "manager": step["manager"], "force": step["force"]}))
         };
-        seeds::encoded(seeds::lines(STEPS, 5).into_iter().filter_map(seed))
+        seeds::encode(seeds::json_lines(STEPS, 5).into_iter().filter_map(seed))
     },
     check: |input| {
-        let Some(parts) = parts(input) else { return };
-        let (Some(live), Some(config)) = (object(&parts, "live"), object(&parts, "object")) else {
+        let Some(args) = parse_args(input) else { return };
+        let (Some(live), Some(config)) = (object_arg(&args, "live"), object_arg(&args, "object"))
+        else {
             return;
         };
         let component = |name: &str| fp_builtin::merge::component(name);
-        let schema = match parts.get("schema") {
+        let schema = match args.get("schema") {
             None | Some(Value::Null) => Schema::deduced(),
             Some(schema) if fp_schema::structural::Structural::compile(schema).is_err() => return,
             Some(schema) => Schema::custom(schema, &component),
         };
         let api_version = config.api_version().to_owned();
-        // The server takes no body without a version, and stores no metadata but objects.
-        let has_metadata = |object: &Object| object.get("metadata").is_none_or(Value::is_object);
-        if api_version.is_empty() || !has_metadata(&live) || !has_metadata(&config) {
+        // The server guarantees that apiVersion is set and that metadata is an object.
+        let metadata_is_valid =
+            |object: &Object| object.get("metadata").is_none_or(Value::is_object);
+        if api_version.is_empty() || !metadata_is_valid(&live) || !metadata_is_valid(&config) {
             return;
         }
-        let empty = json!({"apiVersion": api_version, "kind": text(&config, "kind")});
+        let empty = json!({"apiVersion": api_version, "kind": str_arg(&config, "kind")});
         let empty = empty.as_object().cloned().unwrap_or_default();
         let field_manager = FieldManager {
-            kind: Kind {
+            updater: Updater {
                 api_version: &api_version,
                 schema: &|version| (version == api_version).then_some(&schema),
                 convert: &|_, to| Err(ConvertError(to.into())),
                 reset: &[],
             },
-            kind_name: text(&config, "kind"),
+            kind_name: str_arg(&config, "kind"),
             subresource: "",
             empty: &|| empty.clone(),
             now: NOW,
         };
-        let manager = text(&parts, "manager");
+        let manager = str_arg(&args, "manager");
         field_manager.update(&live, &mut config.clone(), manager);
-        let force = parts.get("force") == Some(&Value::Bool(true));
+        let force = args.get("force") == Some(&Value::Bool(true));
         let Ok(once) = field_manager.apply(&live, &config, manager, force) else { return };
-        // An apply of nothing can leave an object without managers, which from then on is one that
-        // was there before there were any.
+        // An empty apply can leave an object without managers. The next apply then treats it as an
+        // object that predates field management, so the results would differ.
         if once.at(&["metadata", "managedFields"]).is_none() {
             return;
         }
         let twice = field_manager.apply(&once, &config, manager, force);
-        let twice = twice.unwrap_or_else(|why| panic!("an apply is refused when repeated: {why}"));
-        assert!(twice == once, "again {}\nafter {}", Value::from(twice), Value::from(once));
+        let twice = twice.unwrap_or_else(|error| panic!("repeating an apply failed: {error}"));
+        assert!(
+            twice == once,
+            "second result: {}\nfirst result: {}",
+            Value::from(twice),
+            Value::from(once)
+        );
     },
 };

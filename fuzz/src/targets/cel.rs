@@ -1,18 +1,19 @@
-//! CEL: parse, check, estimate, evaluate within its budget.
+//! Fuzzes CEL compilation and evaluation. Evaluation must be deterministic and stay within its cost
+//! limit.
 
 use std::sync::LazyLock;
 
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
 use fp_cel::limits::{COST_PER_CALL_MAX, Limits};
-use fp_cel::program::{Effort, Env};
+use fp_cel::program::{CompileBudget, Env};
 use fp_cel::value::read_any;
 use fp_cel::{Program, Type};
 use fp_go::regexp::Patterns;
 use fp_object::Value;
 use serde_json::json;
 
-use crate::{Shape, Target, seeds};
+use crate::{FuzzTarget, InputFormat, seeds};
 
 static VALUES: LazyLock<Value> = LazyLock::new(|| {
     json!({
@@ -25,9 +26,9 @@ static VALUES: LazyLock<Value> = LazyLock::new(|| {
 const VARIABLES: [(&str, Type); 4] =
     [("self", Type::Dyn), ("s", Type::String), ("d", Type::Dyn), ("x", Type::Dyn)];
 
-pub const CEL: Target = Target {
+pub const CEL: FuzzTarget = FuzzTarget {
     name: "cel",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &[
         "self",
         "self.many",
@@ -98,36 +99,36 @@ pub const CEL: Target = Target {
     seeds: || {
         let recorded = ["expr-spec", "expr-errors", "expr-generated", "libraries"].into_iter();
         let recorded =
-            recorded.flat_map(|f| seeds::lines(&format!("tests/oracle/cel/{f}.jsonl"), 3));
+            recorded.flat_map(|f| seeds::json_lines(&format!("tests/oracle/cel/{f}.jsonl"), 3));
         let recorded = recorded.filter_map(|line| Some(line["expr"].as_str()?.as_bytes().to_vec()));
-        let own = [
+        let handwritten = [
             "self.many.all(a, self.many.all(b, self.many.all(c, a.x == b.x && b.n == c.n)))",
             "self.many.map(a, self.big).join('').size() > 0",
             "[1,2,3].map(a, [a,a,a].map(b, [b,b,b].map(c, [c,c,c])))",
             "self.big.matches('(a*)*(a*)*b') || self.big.replace('a', self.big).size() > 1",
             "'%s %d %.20f %x'.format([self, 1, 2.5, self.big])",
         ];
-        let own = own.map(|text| text.as_bytes().to_vec());
+        let handwritten = handwritten.map(|text| text.as_bytes().to_vec());
         let chained =
             ["!", "-", "1+", "a.", "[", "{1:", "x?x:", "self.?a"].map(|text| text.repeat(2_000));
         let chained = chained.map(String::into_bytes);
-        own.into_iter().chain(chained).chain(seeds::hostile()).chain(recorded).collect()
+        handwritten.into_iter().chain(chained).chain(seeds::hostile()).chain(recorded).collect()
     },
     check: |input| {
         let text = std::str::from_utf8(input).expect("the mutator keeps text UTF-8");
         let variables = VARIABLES.map(|(name, ty)| Variable { name, ty });
-        let effort = Effort::default();
+        let effort = CompileBudget::default();
         let library = Library::json_patch();
-        let env = Env { library, variables: &variables, root: None, effort: &effort };
+        let env = Env { library, variables: &variables, root: None, budget: &effort };
         let Ok(program) = Program::compile(text, &env) else { return };
         let values = VARIABLES.map(|(name, _)| read_any(&VALUES[name]));
-        let shown = || {
+        let evaluate = || {
             let (value, cost) = program.eval(&values, &Limits::per_call(&Patterns::default()));
-            let cut = matches!(&value, Err(error) if error.is_final());
-            assert!(cut || cost <= COST_PER_CALL_MAX, "{cost}");
+            let aborted = matches!(&value, Err(error) if error.is_fatal());
+            assert!(aborted || cost <= COST_PER_CALL_MAX, "{cost}");
             (value.map(|value| value.ty().to_string()).map_err(|e| e.to_string()), cost)
         };
-        let once = shown();
-        assert_eq!(shown(), once, "the same expression of the same values");
+        let once = evaluate();
+        assert_eq!(evaluate(), once, "evaluation must be deterministic");
     },
 };

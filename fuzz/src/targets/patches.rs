@@ -1,11 +1,11 @@
-//! Patches: of an object, by a body that may be anything.
+//! Fuzzes JSON Patch, merge patch and strategic merge patch.
 
 use fp_object::{Object, Value, json, patch, proto};
 use fp_schema::structural::Structural;
 use serde_json::json;
 
-use super::input::{object, parts, text};
-use crate::{Shape, Target, seeds};
+use super::input::{object_arg, parse_args, str_arg};
+use crate::{FuzzTarget, InputFormat, seeds};
 
 const WORDS: &[&str] = &[
     "object",
@@ -45,7 +45,7 @@ const WORDS: &[&str] = &[
     "rules",
 ];
 
-fn seeds_of(patches: &[Value]) -> Vec<Vec<u8>> {
+fn seeds_for_patches(patches: &[Value]) -> Vec<Vec<u8>> {
     let plain = json!({"a": [1, {"b": 2}, "c"], "b": {"a": {"a": null}, "b/c": "x"}, "metadata": {"name": "n"}});
     let real = seeds::objects().into_iter().step_by(60).map(Value::from);
     let objects: Vec<Value> = [plain, seeds::deep(800)].into_iter().chain(real).collect();
@@ -54,30 +54,30 @@ fn seeds_of(patches: &[Value]) -> Vec<Vec<u8>> {
         let object = at.next().map_or(&objects[0], |at| &objects[at % objects.len()]);
         [json!({"object": objects[0], "patch": patch}), json!({"object": object, "patch": patch})]
     });
-    seeds::encoded(pairs)
+    seeds::encode(pairs)
 }
 
-/// The object and the patch's bytes.
-fn input(bytes: &[u8]) -> Option<(Object, Vec<u8>, Object)> {
-    let parts = parts(bytes)?;
-    let body = json::to_vec(parts.get("patch")?);
-    Some((object(&parts, "object")?, body, parts))
+/// Returns the object to patch, the serialized patch and all arguments.
+fn parse_input(bytes: &[u8]) -> Option<(Object, Vec<u8>, Object)> {
+    let args = parse_args(bytes)?;
+    let body = json::to_vec(args.get("patch")?);
+    Some((object_arg(&args, "object")?, body, args))
 }
 
-/// What a patch has made is written and read as any body.
-fn is_whole(object: &Object) {
+/// Asserts that a patched object survives encoding and decoding, unless it exceeds the depth limit.
+fn assert_round_trips(object: &Object) {
     let depth = json::depth(&Value::Object(object.clone()));
     let bytes = json::to_vec(object);
     assert!(depth > json::MAX_DEPTH || json::decode_stored(&bytes).as_ref() == Ok(object));
 }
 
-pub const JSON_PATCH: Target = Target {
+pub const JSON_PATCH: FuzzTarget = FuzzTarget {
     name: "json_patch",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: WORDS,
     seeds: || {
         let deep = "/a".repeat(500);
-        seeds_of(&[
+        seeds_for_patches(&[
             json!([{"op": "add", "path": "/a/-", "value": 1}, {"op": "remove", "path": "/a/0"}]),
             json!([{"op": "copy", "from": "/a", "path": "/b/x"}, {"op": "move", "from": "/b/a", "path": "/c"}]),
             json!([{"op": "test", "path": "/b/b~1c", "value": "x"}, {"op": "replace", "path": "", "value": {}}]),
@@ -91,19 +91,19 @@ pub const JSON_PATCH: Target = Target {
         ])
     },
     check: |bytes| {
-        let Some((object, body, _)) = input(bytes) else { return };
+        let Some((object, body, _)) = parse_input(bytes) else { return };
         if let Ok(patched) = patch::json_patch(object, &body) {
-            is_whole(&patched.object);
+            assert_round_trips(&patched.object);
         }
     },
 };
 
-pub const MERGE_PATCH: Target = Target {
+pub const MERGE_PATCH: FuzzTarget = FuzzTarget {
     name: "merge_patch",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: WORDS,
     seeds: || {
-        seeds_of(&[
+        seeds_for_patches(&[
             json!({"a": null, "b": {"a": {"a": 1, "b": null}, "c": [null, {"x": null}]}}),
             json!({"metadata": {"labels": {"a": "b", "c": null}}, "data": {}}),
             json!({"a": {"b": {"c": null}}}),
@@ -113,18 +113,18 @@ pub const MERGE_PATCH: Target = Target {
         ])
     },
     check: |bytes| {
-        let Some((object, body, _)) = input(bytes) else { return };
+        let Some((object, body, _)) = parse_input(bytes) else { return };
         let Ok(patched) = patch::merge_patch(object, &body) else { return };
-        is_whole(&patched.object);
+        assert_round_trips(&patched.object);
     },
 };
 
-pub const STRATEGIC_MERGE_PATCH: Target = Target {
+pub const STRATEGIC_MERGE_PATCH: FuzzTarget = FuzzTarget {
     name: "strategic_merge_patch",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: WORDS,
     seeds: || {
-        let mut all = seeds_of(&[
+        let mut all = seeds_for_patches(&[
             json!({"metadata": {"finalizers": ["a", "b"], "$deleteFromPrimitiveList/finalizers": ["c"],
                    "$setElementOrder/finalizers": ["b", "a"]}}),
             json!({"metadata": {"ownerReferences": [{"uid": "u", "name": "x"}, {"$patch": "delete", "uid": "v"}],
@@ -142,12 +142,12 @@ pub const STRATEGIC_MERGE_PATCH: Target = Target {
         let custom = json!({"schema": schema, "object": {"a": [{"k": "x"}, {"k": "y", "v": [1]}], "b": ["p"]},
             "patch": {"a": [{"k": "y", "$patch": "delete"}, {"k": "z"}], "b": ["q", "p"],
                       "$deleteFromPrimitiveList/b": ["p"]}});
-        all.extend(seeds::encoded([custom]));
+        all.extend(seeds::encode([custom]));
         all
     },
     check: |bytes| {
-        let Some((object, body, parts)) = input(bytes) else { return };
-        let resource = match text(&parts, "resource") {
+        let Some((object, body, args)) = parse_input(bytes) else { return };
+        let resource = match str_arg(&args, "resource") {
             "" => object.get("kind").and_then(Value::as_str).unwrap_or("ConfigMap"),
             named => named,
         };
@@ -156,13 +156,15 @@ pub const STRATEGIC_MERGE_PATCH: Target = Target {
             && let Ok(object) = proto::conform(message, &object, &mut Vec::new())
             && let Ok(patched) = patch::strategic_merge_patch(object, &body, message)
         {
-            is_whole(&patched.object);
+            assert_round_trips(&patched.object);
         }
-        let schema = parts.get("schema").cloned().unwrap_or_else(|| json!({"type": "object"}));
+        let schema = args.get("schema").cloned().unwrap_or_else(|| json!({"type": "object"}));
         let Ok(schema) = Structural::compile(&schema) else { return };
         let meta = &fp_builtin::tables::meta::OBJECT_META;
-        if let Ok(patched) = patch::strategic_merge_custom(object, &body, meta, &schema.shape()) {
-            is_whole(&patched.object);
+        if let Ok(patched) =
+            patch::strategic_merge_custom(object, &body, meta, &schema.patch_schema())
+        {
+            assert_round_trips(&patched.object);
         }
     },
 };

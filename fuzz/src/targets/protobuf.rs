@@ -1,4 +1,4 @@
-//! Protobuf of every built-in kind, both ways.
+//! Fuzzes protobuf encoding and decoding for all built-in kinds.
 
 use fp_builtin::tables::{
     admissionregistration, apiextensions, apiextensions_v1beta1, authentication, authorization,
@@ -8,10 +8,10 @@ use fp_object::Value;
 use fp_object::proto::{self, Message};
 use serde_json::json;
 
-use super::input::{object, parts};
-use crate::{Shape, Target, seeds};
+use super::input::{object_arg, parse_args};
+use crate::{FuzzTarget, InputFormat, seeds};
 
-/// The lists hold the kinds.
+/// The messages to fuzz. Each list message also covers its item kind.
 static MESSAGES: [&Message; 38] = [
     &core::CONFIG_MAP_LIST,
     &core::EVENT_LIST,
@@ -53,22 +53,23 @@ static MESSAGES: [&Message; 38] = [
     &meta::LIST,
 ];
 
-fn place(name: &str) -> Option<usize> {
+fn message_index(name: &str) -> Option<usize> {
     MESSAGES.iter().position(|message| message.name == name)
 }
 
-/// The first byte is the message's place in the table, the rest its body.
-pub const WIRE: Target = Target {
+/// Decodes arbitrary bytes. The first byte is an index into [`MESSAGES`], and the rest is the
+/// message body.
+pub const WIRE: FuzzTarget = FuzzTarget {
     name: "protobuf",
-    shape: Shape::Bytes,
+    format: InputFormat::Bytes,
     words: &["\u{1}", "\n", "\u{12}", "\u{1a}", "k8s\0", "{}", "[]", "null"],
     seeds: || {
         let body = |name: &str, wire: Vec<u8>| {
-            Some([vec![u8::try_from(place(name)?).ok()?], wire].concat())
+            Some([vec![u8::try_from(message_index(name)?).ok()?], wire].concat())
         };
-        let samples = seeds::samples().into_iter();
+        let samples = seeds::protobuf_samples().into_iter();
         let mut out: Vec<_> = samples.filter_map(|(name, wire, _)| body(&name, wire)).collect();
-        // A schema in a schema in a schema, of which each length says that all the rest is its own.
+        // A CRD list made of nested length-delimited fields with inconsistent lengths.
         out.push([vec![27], vec![0x0a; 3_000]].concat());
         out.push([vec![0], proto::wrap("v1", "ConfigMap", b"\x0a\x03\x0a\x01a")].concat());
         out.push([vec![0], proto::watch_event("ADDED", b"k8s\0\x12\x00")].concat());
@@ -76,54 +77,65 @@ pub const WIRE: Target = Target {
         out
     },
     check: |input| {
-        let Some((at, body)) = input.split_first() else { return };
+        let Some((index, body)) = input.split_first() else { return };
         if let Ok(unknown) = proto::unwrap(body) {
             let _ = proto::wrap(unknown.api_version, unknown.kind, unknown.raw);
         }
         if let Ok(Some((event, _))) = proto::unframe(body) {
             let _ = proto::unwrap_watch_event(event);
         }
-        let message = MESSAGES[usize::from(*at) % MESSAGES.len()];
+        let message = MESSAGES[usize::from(*index) % MESSAGES.len()];
         let lenient = proto::decode(message, body);
         let Ok(object) = proto::decode_body(message, body) else { return };
-        assert_eq!(lenient.as_ref(), Ok(&object), "text that is UTF-8 is read in one way");
-        let wire = proto::encode(message, &object).expect("what is read is written");
-        let again = proto::decode_body(message, &wire).expect("what is written is read");
-        assert!(again == object, "again {}\nafter {}", Value::from(again), Value::from(object));
+        assert_eq!(
+            lenient.as_ref(),
+            Ok(&object),
+            "strict and lenient decoding must agree on valid UTF-8"
+        );
+        let wire = proto::encode(message, &object).expect("encode the decoded object");
+        let again = proto::decode_body(message, &wire).expect("decode the encoded value");
+        assert!(
+            again == object,
+            "second result: {}\nfirst result: {}",
+            Value::from(again),
+            Value::from(object)
+        );
     },
 };
 
-/// A body of JSON for a built-in kind.
-pub const CONFORM: Target = Target {
+/// Conforms a JSON body to a built-in kind. This must be idempotent, and the result must be
+/// encodable as protobuf.
+pub const CONFORM: FuzzTarget = FuzzTarget {
     name: "conform",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: &[
         "message", "object", "items", "metadata", "name", "labels", "spec", "status", "data",
         "$ref", "raw",
     ],
     seeds: || {
         let seed = |(name, _, object): (String, _, _)| {
-            Some(json!({"message": place(&name)?, "object": object}))
+            Some(json!({"message": message_index(&name)?, "object": object}))
         };
-        seeds::encoded(seeds::samples().into_iter().filter_map(seed))
+        seeds::encode(seeds::protobuf_samples().into_iter().filter_map(seed))
     },
     check: |input| {
-        let Some(parts) = parts(input) else { return };
-        let at = parts.get("message").and_then(Value::as_u64).unwrap_or(0);
-        let message = MESSAGES[usize::try_from(at).unwrap_or(0) % MESSAGES.len()];
-        let Some(object) = object(&parts, "object") else { return };
+        let Some(args) = parse_args(input) else { return };
+        let index = args.get("message").and_then(Value::as_u64).unwrap_or(0);
+        let message = MESSAGES[usize::try_from(index).unwrap_or(0) % MESSAGES.len()];
+        let Some(object) = object_arg(&args, "object") else { return };
         let mut unknown = Vec::new();
         let Ok(conformed) = proto::conform(message, &object, &mut unknown) else { return };
         unknown.clear();
-        let again = proto::conform(message, &conformed, &mut unknown).expect("it conforms");
+        let again =
+            proto::conform(message, &conformed, &mut unknown).expect("conform a second time");
         assert!(
             again == conformed,
-            "again {}\nafter {}",
+            "second result: {}\nfirst result: {}",
             Value::from(again),
             Value::from(conformed)
         );
         let _ = proto::to_json(message, &conformed);
-        let wire = proto::encode(message, &conformed).expect("what conforms is written");
-        let _ = proto::decode_body(message, &wire).expect("what is written is read");
+        let wire = proto::encode(message, &conformed).expect("encode the conformed object");
+        let _ = proto::decode_body(message, &wire).expect("decode the encoded value");
     },
 };

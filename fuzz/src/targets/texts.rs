@@ -1,4 +1,5 @@
-//! Short texts: URLs, selectors, quantities, patterns, paths, formats.
+//! Fuzzes the parsers for URLs, selectors, quantities, regular expressions, string formats and
+//! JSONPath.
 
 use std::borrow::Cow;
 
@@ -9,21 +10,21 @@ use fp_object::names;
 use fp_object::selector::{FieldSelector, LabelSelector};
 use serde_json::json;
 
-use super::input::{parts, text};
-use crate::{Shape, Target, seeds};
+use super::input::{parse_args, str_arg};
+use crate::{FuzzTarget, InputFormat, seeds};
 
 fn with_hostile(texts: &[&str]) -> Vec<Vec<u8>> {
-    let own = texts.iter().map(|text| text.as_bytes().to_vec());
-    own.chain(seeds::hostile()).collect()
+    let handwritten = texts.iter().map(|text| text.as_bytes().to_vec());
+    handwritten.chain(seeds::hostile()).collect()
 }
 
 fn utf8(input: &[u8]) -> &str {
     std::str::from_utf8(input).expect("the mutator keeps text UTF-8")
 }
 
-pub const URL: Target = Target {
+pub const URL: FuzzTarget = FuzzTarget {
     name: "url",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &[
         "/",
         "/clusters/",
@@ -59,9 +60,9 @@ pub const URL: Target = Target {
     },
 };
 
-pub const GO_URL: Target = Target {
+pub const GO_URL: FuzzTarget = FuzzTarget {
     name: "go_url",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &["://", "@", "[::1]", ":", "%zz", "%41", "?", "#", "//", ";", "&", "=", "+"],
     seeds: || {
         with_hostile(&[
@@ -83,9 +84,9 @@ pub const GO_URL: Target = Target {
     },
 };
 
-pub const LABEL_SELECTOR: Target = Target {
+pub const LABEL_SELECTOR: FuzzTarget = FuzzTarget {
     name: "label_selector",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &["in", "notin", "(", ")", "!", "=", "==", "!=", ",", ">", "<", "a.example/b"],
     seeds: || {
         with_hostile(&[
@@ -101,17 +102,17 @@ pub const LABEL_SELECTOR: Target = Target {
     check: |input| {
         let Ok(selector) = LabelSelector::parse(utf8(input)) else { return };
         let labels = [("a".into(), "b".into()), ("e".into(), "f".into()), ("l".into(), "5".into())];
-        let shown = selector.to_string();
-        let again = LabelSelector::parse(&shown).expect("what is shown is a selector");
-        assert_eq!(again.to_string(), shown);
-        assert_eq!(selector.matches(&labels), again.matches(&labels), "{shown}");
+        let formatted = selector.to_string();
+        let again = LabelSelector::parse(&formatted).expect("parse the formatted selector");
+        assert_eq!(again.to_string(), formatted);
+        assert_eq!(selector.matches(&labels), again.matches(&labels), "{formatted}");
         let _ = selector.requires_exact("a");
     },
 };
 
-pub const FIELD_SELECTOR: Target = Target {
+pub const FIELD_SELECTOR: FuzzTarget = FuzzTarget {
     name: "field_selector",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &["metadata.name", "=", "==", "!=", ",", "\\", "\\,", "\\="],
     seeds: || {
         with_hostile(&[
@@ -125,17 +126,17 @@ pub const FIELD_SELECTOR: Target = Target {
     },
     check: |input| {
         let Ok(selector) = FieldSelector::parse(utf8(input)) else { return };
-        let shown = selector.to_string();
-        let again = FieldSelector::parse(&shown).expect("what is shown is a selector");
-        assert_eq!(again.to_string(), shown);
+        let formatted = selector.to_string();
+        let again = FieldSelector::parse(&formatted).expect("parse the formatted selector");
+        assert_eq!(again.to_string(), formatted);
         let value_of = |field: &str| Cow::Owned(field.to_owned());
-        assert_eq!(selector.matches(value_of), again.matches(value_of), "{shown}");
+        assert_eq!(selector.matches(value_of), again.matches(value_of), "{formatted}");
     },
 };
 
-pub const QUANTITY: Target = Target {
+pub const QUANTITY: FuzzTarget = FuzzTarget {
     name: "quantity",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &["Ki", "Ei", "m", "n", "k", "e", "E", "+", "-", ".", "e-", "e2147483647"],
     seeds: || {
         with_hostile(&[
@@ -155,10 +156,10 @@ pub const QUANTITY: Target = Target {
     },
     check: |input| {
         let Ok(quantity) = Quantity::parse(utf8(input)) else { return };
-        let shown = quantity.to_string();
-        let again = Quantity::parse(&shown).expect("what is shown is a quantity");
-        assert_eq!(again.to_string(), shown);
-        assert_eq!(quantity.signum(), again.signum(), "{shown}");
+        let formatted = quantity.to_string();
+        let again = Quantity::parse(&formatted).expect("parse the formatted quantity");
+        assert_eq!(again.to_string(), formatted);
+        assert_eq!(quantity.signum(), again.signum(), "{formatted}");
         for other in ["1", "-0.5", "7Ei", "1e-9"] {
             let other = Quantity::parse(other).expect("a quantity");
             let _ = (quantity.plus(&other), quantity.minus(&other), quantity.cmp(&other));
@@ -167,9 +168,9 @@ pub const QUANTITY: Target = Target {
     },
 };
 
-pub const REGEXP: Target = Target {
+pub const REGEXP: FuzzTarget = FuzzTarget {
     name: "regexp",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &[
         "(?",
         "(?i)",
@@ -212,9 +213,9 @@ pub const REGEXP: Target = Target {
     },
 };
 
-pub const FORMATS: Target = Target {
+pub const FORMATS: FuzzTarget = FuzzTarget {
     name: "formats",
-    shape: Shape::Text,
+    format: InputFormat::Text,
     words: &["T", "Z", "+", ":", "-", ".", "::", "/", "%", "=", "ffff"],
     seeds: || {
         with_hostile(&[
@@ -257,9 +258,9 @@ pub const FORMATS: Target = Target {
     },
 };
 
-pub const JSONPATH: Target = Target {
+pub const JSONPATH: FuzzTarget = FuzzTarget {
     name: "jsonpath",
-    shape: Shape::Json,
+    format: InputFormat::Json,
     words: &["path", "value", "..", "[*]", "[?(@.a==1)]", "[-1:]", "['a','b']", ".a\\.b", "a", "b"],
     seeds: || {
         let value = json!({"a": [{"a": 1, "b": "x"}, {"a": 2}, [1, 2, 3]], "b": {"a.b": null, "a": {"a": []}}});
@@ -282,13 +283,15 @@ pub const JSONPATH: Target = Target {
         ];
         let long = ["..a".repeat(1_000), "[*]".repeat(1_000), "[?(@".repeat(500)];
         let paths = paths.map(String::from).into_iter().chain(long);
-        let own = paths.map(|path| json!({"path": path, "value": value}));
-        seeds::encoded(own.chain([json!({"path": "..a..a..a", "value": seeds::deep(1_000)})]))
+        let handwritten = paths.map(|path| json!({"path": path, "value": value}));
+        seeds::encode(
+            handwritten.chain([json!({"path": "..a..a..a", "value": seeds::deep(1_000)})]),
+        )
     },
     check: |input| {
-        let Some(parts) = parts(input) else { return };
-        let Ok(path) = JsonPath::compile(text(&parts, "path")) else { return };
-        let value = parts.get("value").cloned().unwrap_or_default();
+        let Some(args) = parse_args(input) else { return };
+        let Ok(path) = JsonPath::compile(str_arg(&args, "path")) else { return };
+        let value = args.get("value").cloned().unwrap_or_default();
         let found = path.eval(&value, &Budget::default());
         assert_eq!(path.first(&value, &Budget::default()), found.first().copied());
         if let Some(first) = found.first() {

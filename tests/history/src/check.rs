@@ -1,8 +1,9 @@
-//! What a history must satisfy: a pure function from a history to its violations.
+//! Checks a history for violations. This is a pure function.
 //!
-//! Every write that succeeds tells its revision, and revisions are one order, so the order need not
-//! be searched for: [`log`] makes it from all that anybody was told, and each answer is compared
-//! with it. A write whose outcome is unknown has happened if its value or its event was seen.
+//! Every successful write reports its revision, and revisions are totally ordered, so there is no
+//! need to search for a linearization. [`log`] rebuilds the order of writes from all responses and
+//! events, and each response is then checked against it. A write with an unknown outcome counts as
+//! committed if its value or its event was observed.
 
 mod compaction;
 mod kv;
@@ -11,19 +12,19 @@ mod log;
 mod violation;
 mod watch;
 
-use self::violation::Found;
+use self::violation::Violations;
 pub use self::violation::{Property, Violation};
 use crate::model::History;
 
-/// Every violation that can be shown, at most [`VIOLATIONS_MAX`].
+/// Returns the violations in `history`, up to [`VIOLATIONS_MAX`].
 pub fn check(history: &History) -> Vec<Violation> {
-    let mut found = Found(Vec::new());
-    let log = log::Log::new(history, &mut found);
-    kv::check(history, &log, &mut found);
-    watch::check(history, &log, &mut found);
-    compaction::check(history, &mut found);
-    leases::check(history, &log, &mut found);
-    found.0
+    let mut violations = Violations(Vec::new());
+    let log = log::Log::new(history, &mut violations);
+    kv::check(history, &log, &mut violations);
+    watch::check(history, &log, &mut violations);
+    compaction::check(history, &mut violations);
+    leases::check(history, &log, &mut violations);
+    violations.0
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! The traffic: clients that read and write, watchers that stop and go on, one that compacts.
+//! Generates traffic: clients that read and write, watchers that pause and reconnect, and a
+//! compactor.
 //!
-//! One watcher, the witness, watches everything and never rests: compaction goes no further than
-//! it has been told, so that the order of writes is known in full.
+//! One watcher, the witness, watches all keys and never pauses. Compaction never passes the
+//! witness's progress, so the complete order of writes is always recorded.
 
 mod clients;
 mod traffic;
@@ -14,25 +15,30 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-pub use self::traffic::{PATIENCE, PREFIX, Profile, Traffic};
-use crate::dice::Dice;
+pub use self::traffic::{PREFIX, Profile, TIMEOUT, Traffic};
+use crate::rng::Rng;
 use crate::servers::Servers;
 
-/// Traffic that runs.
-pub struct Running {
+/// A handle to the running clients and watchers.
+pub struct TrafficHandle {
     pub traffic: Arc<Traffic>,
     clients: Vec<JoinHandle<()>>,
     watchers: Vec<JoinHandle<()>>,
 }
 
-/// Starts the traffic. Values are named from `first_value` on.
-pub fn start(servers: Arc<Servers>, profile: Profile, seed: u64, first_value: u64) -> Running {
+/// Starts the traffic. Values are numbered from `first_value`.
+pub fn start(
+    servers: Arc<Servers>,
+    profile: Profile,
+    seed: u64,
+    first_value: u64,
+) -> TrafficHandle {
     let traffic = Arc::new(Traffic {
         servers,
         profile,
-        dice: Dice::new(seed),
-        calm: AtomicBool::new(false),
-        over: AtomicBool::new(false),
+        rng: Rng::new(seed),
+        stop_clients: AtomicBool::new(false),
+        stop_watchers: AtomicBool::new(false),
         witnessed: AtomicI64::new(0),
         next_value: AtomicU64::new(first_value),
     });
@@ -42,37 +48,37 @@ pub fn start(servers: Arc<Servers>, profile: Profile, seed: u64, first_value: u6
     }
     let mut clients: Vec<_> =
         (0..profile.n_clients).map(|n| tokio::spawn(clients::client(traffic.clone(), n))).collect();
-    if let Some(every) = profile.compact_every {
-        clients.push(tokio::spawn(clients::compactor(traffic.clone(), every)));
+    if let Some(interval) = profile.compact_interval {
+        clients.push(tokio::spawn(clients::compactor(traffic.clone(), interval)));
     }
-    Running { traffic, clients, watchers }
+    TrafficHandle { traffic, clients, watchers }
 }
 
-impl Running {
-    /// Ends the traffic when what is under way has ended; watchers stay.
-    pub async fn calm(&mut self) {
-        self.traffic.calm.store(true, Ordering::Relaxed);
+impl TrafficHandle {
+    /// Stops the clients after their current calls. Watchers keep running.
+    pub async fn stop_clients(&mut self) {
+        self.traffic.stop_clients.store(true, Ordering::Relaxed);
         for client in std::mem::take(&mut self.clients) {
             client.await.expect("a client does not panic");
         }
     }
 
-    /// Ends the traffic, and reads what is left.
+    /// Stops the clients, reads the final state and history, and then stops the watchers.
     pub async fn finish(mut self) {
-        self.calm().await;
+        self.stop_clients().await;
         let traffic = &self.traffic;
         let mut head = 0;
         for server in 0..traffic.servers.len() {
-            head = traffic.read_finally(server).await.max(head);
+            head = traffic.read_final_state(server).await.max(head);
         }
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while traffic.witnessed.load(Ordering::Relaxed) < head && Instant::now() < deadline {
             sleep(Duration::from_millis(2)).await;
         }
         for server in 0..traffic.servers.len() {
             watchers::read_all(traffic, server, head).await;
         }
-        traffic.over.store(true, Ordering::Relaxed);
+        traffic.stop_watchers.store(true, Ordering::Relaxed);
         for watcher in self.watchers {
             watcher.await.expect("a watcher does not panic");
         }

@@ -1,4 +1,4 @@
-//! What goes wrong in a run, once.
+//! The faults that can be injected. Each run injects one.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,37 +7,37 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
 
-use crate::dice::Dice;
+use crate::rng::Rng;
 use crate::servers::Servers;
-use crate::site::{Backend, Needs, Site};
+use crate::site::{Backend, Requirement, Site};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fault {
-    /// Traffic alone.
+pub enum FaultKind {
+    /// No fault.
     None,
-    /// History is compacted to the head after every few writes of each client.
+    /// Each client compacts after every few writes.
     CompactEach,
-    /// Closed and opened again.
+    /// The store is closed and reopened.
     Reopen,
-    /// The power goes: what no sync has made durable is lost in part.
+    /// The power fails, and some unsynced writes are lost.
     PowerCut,
     /// The disk is full for a while.
     DiskFull,
-    /// A sync fails; the file is opened again as it may be then.
+    /// Syncs fail, and the store is then reopened without some of the unsynced writes.
     SyncFails,
-    /// The wall clock goes an hour back or on.
+    /// The wall clock jumps forward or back by an hour.
     ClockStep,
-    /// Connections are cut when they commit: before it, or between COMMIT and its answer.
+    /// Connections are cut just before COMMIT, or between COMMIT and its response.
     LostReply,
-    /// The database server crashes and comes back.
+    /// The database server crashes and restarts.
     Crash,
-    /// kill -9 of the process that has the store, and another begins.
+    /// The store's process is killed with SIGKILL and restarted.
     Kill,
-    /// The process stands still (SIGSTOP) for longer than its peers wait.
+    /// The store's process is suspended with SIGSTOP for several seconds.
     Stop,
 }
 
-impl Fault {
+impl FaultKind {
     pub const ALL: [Self; 11] = [
         Self::None,
         Self::CompactEach,
@@ -68,77 +68,79 @@ impl Fault {
         }
     }
 
-    /// The faults that can befall a backend.
-    pub fn of(backend: Backend) -> Vec<Self> {
-        let can = |fault: &Self| match fault {
+    /// Returns the faults that apply to a backend.
+    pub fn for_backend(backend: Backend) -> Vec<Self> {
+        let applies = |fault: &Self| match fault {
             Self::None | Self::CompactEach => true,
             Self::Reopen | Self::Kill | Self::Stop => backend != Backend::Memory,
             Self::ClockStep => matches!(backend, Backend::Sqlite | Backend::Postgres),
             Self::PowerCut | Self::DiskFull | Self::SyncFails => backend == Backend::Sqlite,
             Self::LostReply | Self::Crash => backend == Backend::Postgres,
         };
-        Self::ALL.into_iter().filter(can).collect()
+        Self::ALL.into_iter().filter(applies).collect()
     }
 
-    pub fn needs(self) -> Needs {
+    pub fn requirement(self) -> Requirement {
         match self {
-            Self::LostReply => Needs::Proxy,
-            Self::Crash => Needs::Cluster,
-            _ => Needs::Nothing,
+            Self::LostReply => Requirement::Proxy,
+            Self::Crash => Requirement::Cluster,
+            _ => Requirement::Nothing,
         }
     }
 
-    /// The store's clients too are in the process that the fault befalls.
+    /// Returns whether the fault also hits the store's clients, so that they must run in a worker
+    /// process.
     pub fn needs_process(self, backend: Backend) -> bool {
         matches!(self, Self::Kill | Self::Stop) && backend != Backend::Etcd
     }
 }
 
-/// Lets `fault` happen; the store serves again when this returns.
-pub async fn happen(
-    fault: Fault,
+/// Injects `fault`. The store is available again when this returns.
+pub async fn inject(
+    fault: FaultKind,
     site: &Arc<Site>,
     servers: &Servers,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Result<()> {
     match fault {
-        Fault::None | Fault::CompactEach => Ok(()),
-        Fault::Kill | Fault::Stop => befall_etcd(fault, site, servers, dice).await,
-        Fault::Reopen => reopen(site, servers, dice).await,
-        Fault::PowerCut => power_cut(site, servers, dice).await,
-        Fault::DiskFull => {
+        FaultKind::None | FaultKind::CompactEach => Ok(()),
+        FaultKind::Kill | FaultKind::Stop => inject_into_etcd(fault, site, servers, rng).await,
+        FaultKind::Reopen => reopen(site, servers, rng).await,
+        FaultKind::PowerCut => power_cut(site, servers, rng).await,
+        FaultKind::DiskFull => {
             let full = |full| site.disk.lock().as_ref().map(|disk| disk.set_full(full));
-            full(true).context("a disk that is watched")?;
-            sleep(Duration::from_millis(dice.between(50, 400))).await;
+            full(true).context("this fault needs a simulated disk")?;
+            sleep(Duration::from_millis(rng.between(50, 400))).await;
             full(false);
             Ok(())
         }
-        Fault::SyncFails => {
+        FaultKind::SyncFails => {
             let fails = |fails| site.disk.lock().as_ref().map(|disk| disk.set_sync_fails(fails));
-            fails(true).context("a disk that is watched")?;
-            sleep(Duration::from_millis(dice.between(20, 100))).await;
-            // What the failed sync should have kept may be lost, as after a cut.
-            power_cut(site, servers, dice).await
+            fails(true).context("this fault needs a simulated disk")?;
+            sleep(Duration::from_millis(rng.between(20, 100))).await;
+            // As in a power failure, the writes covered by a failed sync may be lost.
+            power_cut(site, servers, rng).await
         }
-        Fault::ClockStep => {
+        FaultKind::ClockStep => {
             let hour_secs = 3600;
-            history_vfs::step_clock(*dice.pick(&[hour_secs, -hour_secs]));
+            history_vfs::step_clock(*rng.pick(&[hour_secs, -hour_secs]));
             sleep(Duration::from_millis(200)).await;
             Ok(())
         }
-        Fault::LostReply => {
-            let proxy = site.proxy.as_ref().context("a proxy before PostgreSQL")?;
-            for _ in 0..dice.between(2, 6) {
-                let cut = if dice.one_in(3) { &proxy.cut_before } else { &proxy.cut_after };
+        FaultKind::LostReply => {
+            let proxy = site.proxy.as_ref().context("this fault needs a PostgreSQL proxy")?;
+            for _ in 0..rng.between(2, 6) {
+                let cut = if rng.one_in(3) { &proxy.cut_before } else { &proxy.cut_after };
                 cut.store(true, Ordering::Relaxed);
-                sleep(Duration::from_millis(dice.between(10, 150))).await;
+                sleep(Duration::from_millis(rng.between(10, 150))).await;
             }
             proxy.cut_before.store(false, Ordering::Relaxed);
             proxy.cut_after.store(false, Ordering::Relaxed);
             Ok(())
         }
-        Fault::Crash => {
-            let cluster = site.cluster.clone().context("a server of its own")?;
+        FaultKind::Crash => {
+            let cluster =
+                site.cluster.clone().context("this fault needs a dedicated PostgreSQL server")?;
             servers.recorder.mark("away");
             let crash = move || {
                 cluster.down();
@@ -152,18 +154,18 @@ pub async fn happen(
     }
 }
 
-/// The etcd is killed and comes back, or stands still.
-async fn befall_etcd(
-    fault: Fault,
+/// Kills and restarts etcd, or suspends it for a while.
+async fn inject_into_etcd(
+    fault: FaultKind,
     site: &Arc<Site>,
     servers: &Servers,
-    dice: &mut Dice,
+    rng: &mut Rng,
 ) -> Result<()> {
-    let etcd = site.etcd.as_ref().context("an etcd")?;
+    let etcd = site.etcd.as_ref().context("this fault needs an etcd")?;
     servers.recorder.mark("away");
-    if fault == Fault::Kill {
+    if fault == FaultKind::Kill {
         etcd.down();
-        sleep(Duration::from_millis(dice.below(200))).await;
+        sleep(Duration::from_millis(rng.below(200))).await;
         etcd.up();
         sleep(Duration::from_millis(1_500)).await;
     } else {
@@ -172,24 +174,24 @@ async fn befall_etcd(
         etcd.signal(rustix::process::Signal::CONT)?;
     }
     servers.recorder.mark("ready");
-    if fault == Fault::Kill {
+    if fault == FaultKind::Kill {
         servers.recorder.mark("renewed");
     }
     Ok(())
 }
 
-async fn reopen(site: &Arc<Site>, servers: &Servers, dice: &mut Dice) -> Result<()> {
-    // One of them, or all, so that nobody is left who remembers.
-    let one = dice.below(servers.len() as u64) as usize;
-    let which = if dice.one_in(2) { one..one + 1 } else { 0..servers.len() };
-    let away_ms = *dice.pick(&[0, 0, 50, 300]);
+async fn reopen(site: &Arc<Site>, servers: &Servers, rng: &mut Rng) -> Result<()> {
+    // Reopen either one server or all of them. In the latter case, no in-memory state survives.
+    let one = rng.below(servers.len() as u64) as usize;
+    let which = if rng.one_in(2) { one..one + 1 } else { 0..servers.len() };
+    let outage_ms = *rng.pick(&[0, 0, 50, 300]);
     servers.recorder.mark("away");
     for server in which.clone() {
         if let Some(store) = servers.replace(server, None) {
             store.close().await;
         }
     }
-    sleep(Duration::from_millis(away_ms)).await;
+    sleep(Duration::from_millis(outage_ms)).await;
     for server in which {
         servers.replace(server, Some(site.open().await?));
     }
@@ -197,25 +199,26 @@ async fn reopen(site: &Arc<Site>, servers: &Servers, dice: &mut Dice) -> Result<
     Ok(())
 }
 
-async fn power_cut(site: &Arc<Site>, servers: &Servers, dice: &mut Dice) -> Result<()> {
+async fn power_cut(site: &Arc<Site>, servers: &Servers, rng: &mut Rng) -> Result<()> {
     servers.recorder.mark("away");
-    let disk = site.disk.lock().take().context("a disk that is watched")?;
+    let disk = site.disk.lock().take().context("this fault needs a simulated disk")?;
     disk.cut_power();
     for server in 0..servers.len() {
         if let Some(store) = servers.replace(server, None) {
             store.close().await;
         }
     }
-    // As the disk was in that moment, in a place of its own: then it is watched anew.
+    // Copy the surviving data to a new simulated disk.
     site.move_to_new_disk()?;
     let path = site.address.lock().clone();
-    let folder = std::path::Path::new(&path).parent().context("a folder")?.to_owned();
-    disk.leave(&folder, dice.roll()).context("write what is left")?;
+    let dir =
+        std::path::Path::new(&path).parent().context("the database path has no parent")?.to_owned();
+    disk.write_surviving_files(&dir, rng.next_u64()).context("write the surviving files")?;
     let check = move || -> Result<()> {
         let conn = rusqlite::Connection::open(path)?;
-        let said: String = conn.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
-        ensure!(said == "ok", "the file is damaged: {said}");
-        // Whoever opens the file next finds the log as the power loss left it.
+        let output: String = conn.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+        ensure!(output == "ok", "the file is damaged: {output}");
+        // Leave the WAL as it was after the power failure, so that the store has to recover it.
         conn.set_db_config(rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
         Ok(())
     };

@@ -6,12 +6,12 @@
 
 pub mod bugs;
 pub mod check;
-pub mod dice;
 pub mod drive;
 pub mod faults;
 pub mod kill_loop;
 pub mod model;
 pub mod record;
+pub mod rng;
 pub mod run;
 pub mod servers;
 pub mod site;

@@ -1,4 +1,4 @@
-//! `history`: runs of a store under faults, one or many, and the check of a history that was kept.
+//! The `history` command, which runs stores under injected faults and checks saved histories.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 use history::bugs::Bug;
 use history::check::check;
-use history::faults::Fault;
+use history::faults::FaultKind;
 use history::model;
 use history::run::{Plan, Report, run};
 use history::site::Backend;
@@ -14,10 +14,10 @@ use history::{kill_loop, worker};
 
 const USAGE: &str = "usage:
   history run   --backend B --fault F --seed N [--bug BUG] [--leases] [--postgres URL]
-  history suite --backend B [--runs N] [--seed N]   N runs, each fault in turn
-  history kill-loop --backend B [--secs N] [--mib N]   kill -9 over and over, on a store of so many MiB
-  history check FILE                                 a history that was kept
-backends: memory, sqlite, postgres, etcd (of the folder TOOLS), grpc (ours, on sqlite); faults and bugs: a wrong name lists them";
+  history suite --backend B [--runs N] [--seed N]   N runs, cycling through the faults
+  history kill-loop --backend B [--secs N] [--mib N]   repeatedly kill -9 a store of N MiB
+  history check FILE                                 check a saved history
+backends: memory, sqlite, postgres, etcd (from $TOOLS), grpc (ferroplane store on sqlite); faults and bugs: pass an unknown name to list them";
 
 fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -32,12 +32,12 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether all is well.
+/// Runs a subcommand. Returns `true` if there were no violations.
 async fn command(args: &[String]) -> Result<bool> {
     let (verb, rest) = args.split_first().context(USAGE)?;
     match verb.as_str() {
         "worker" => worker::work(worker::Job::parse(rest)?).await.map(|()| true),
-        "run" => one(rest).await,
+        "run" => run_once(rest).await,
         "suite" => suite(rest).await,
         "kill-loop" => {
             let backend = backend(rest)?;
@@ -67,13 +67,17 @@ fn number(args: &[String], name: &str) -> Result<Option<u64>> {
 fn backend(args: &[String]) -> Result<Backend> {
     let name = value(args, "--backend").context("--backend")?;
     let found = Backend::ALL.into_iter().find(|backend| backend.name() == name);
-    found.with_context(|| format!("no backend {name}: {:?}", Backend::ALL.map(Backend::name)))
+    found.with_context(|| {
+        format!("unknown backend {name}, expected one of {:?}", Backend::ALL.map(Backend::name))
+    })
 }
 
-fn fault(args: &[String]) -> Result<Fault> {
+fn fault(args: &[String]) -> Result<FaultKind> {
     let name = value(args, "--fault").unwrap_or("none");
-    let found = Fault::ALL.into_iter().find(|fault| fault.name() == name);
-    found.with_context(|| format!("no fault {name}: {:?}", Fault::ALL.map(Fault::name)))
+    let found = FaultKind::ALL.into_iter().find(|fault| fault.name() == name);
+    found.with_context(|| {
+        format!("unknown fault {name}, expected one of {:?}", FaultKind::ALL.map(FaultKind::name))
+    })
 }
 
 fn bug(args: &[String]) -> Result<Option<Bug>> {
@@ -82,7 +86,7 @@ fn bug(args: &[String]) -> Result<Option<Bug>> {
     found.map(Some).with_context(|| format!("no bug {name}: {:?}", Bug::ALL))
 }
 
-async fn one(args: &[String]) -> Result<bool> {
+async fn run_once(args: &[String]) -> Result<bool> {
     let plan = Plan {
         backend: backend(args)?,
         fault: fault(args)?,
@@ -92,14 +96,14 @@ async fn one(args: &[String]) -> Result<bool> {
         bug: bug(args)?,
     };
     let report = run(&plan).await?;
-    say(&plan, &report)?;
+    print_summary(&plan, &report)?;
     for violation in &report.violations {
         println!("{:?}: {}", violation.property, violation.text);
     }
     Ok(report.violations.is_empty())
 }
 
-fn say(plan: &Plan, report: &Report) -> Result<()> {
+fn print_summary(plan: &Plan, report: &Report) -> Result<()> {
     println!(
         "{} {} seed {}: {} calls, {} events, {} violations",
         plan.backend.name(),
@@ -110,7 +114,7 @@ fn say(plan: &Plan, report: &Report) -> Result<()> {
         report.violations.len()
     );
     if !report.violations.is_empty() {
-        println!("the history is in {}", report.keep(plan)?.display());
+        println!("the history is in {}", report.save(plan)?.display());
     }
     Ok(())
 }
@@ -119,13 +123,13 @@ async fn suite(args: &[String]) -> Result<bool> {
     let backend = backend(args)?;
     let n_runs = number(args, "--runs")?.unwrap_or(200);
     let first_seed = number(args, "--seed")?.unwrap_or(1);
-    let faults = Fault::of(backend);
-    let begun = Instant::now();
+    let faults = FaultKind::for_backend(backend);
+    let started = Instant::now();
     let (mut n_calls, mut n_events, mut n_violations) = (0, 0, 0);
     for n in 0..n_runs {
         let fault = faults[n as usize % faults.len()];
         let seed = first_seed + n;
-        // Every tenth turn of a fault waits for leases.
+        // Every tenth run of each fault waits for keys to expire.
         let leases = (n as usize / faults.len()) % 10 == 9;
         let plan = Plan { backend, fault, seed, postgres: None, leases, bug: None };
         let report = run(&plan).await.with_context(|| format!("run {plan:?}"))?;
@@ -133,7 +137,7 @@ async fn suite(args: &[String]) -> Result<bool> {
         n_events += report.n_events();
         n_violations += report.violations.len();
         if !report.violations.is_empty() {
-            say(&plan, &report)?;
+            print_summary(&plan, &report)?;
             for violation in report.violations.iter().take(5) {
                 println!("  {:?}: {}", violation.property, violation.text);
             }
@@ -142,7 +146,7 @@ async fn suite(args: &[String]) -> Result<bool> {
     println!(
         "{}: {n_runs} runs from seed {first_seed}, {n_calls} calls, {n_events} events, {n_violations} violations, {} s",
         backend.name(),
-        begun.elapsed().as_secs()
+        started.elapsed().as_secs()
     );
     Ok(n_violations == 0)
 }

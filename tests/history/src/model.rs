@@ -1,31 +1,31 @@
-//! A recorded history: what was asked when, what was answered when, and what watches told.
+//! A recorded history: requests, responses and watch events, with their times.
 //!
-//! Times are microseconds of one monotonic clock. A history begins with an empty store, and every
-//! value that is put in it is put once, so that a value names its write.
+//! Times are microseconds on a single monotonic clock. A history starts with an empty store. Every
+//! written value is unique, so a value identifies its write.
 
 mod text;
 
-pub use text::{Parsed, parse, show_answer, show_event, show_request};
+pub use text::{Parser, format_event, format_request, format_response, parse};
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
     pub calls: Vec<Call>,
     pub streams: Vec<Stream>,
-    /// When the store was away: from and until, in microseconds. Leases may end so much later.
-    pub away: Vec<(i64, i64)>,
-    /// When each lease got its whole time again: an etcd does so when it begins to lead.
-    pub renewed: Vec<i64>,
+    /// The start and end of each outage. Outages may delay expiry by their duration.
+    pub outages: Vec<(i64, i64)>,
+    /// The times at which all leases were renewed. etcd does this when it becomes the leader.
+    pub renewals: Vec<i64>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Call {
     pub id: u64,
     pub invoked_us: i64,
-    /// `None`: it never came back.
+    /// `None` if the call never returned.
     pub returned_us: Option<i64>,
     pub request: Request,
-    pub answer: Answer,
-    /// It reads what is left when all is quiet.
+    pub response: Response,
+    /// Whether this call reads the final state, after the traffic has stopped.
     pub is_final: bool,
 }
 
@@ -43,14 +43,14 @@ pub enum Request {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Txn {
     pub compares: Vec<Compare>,
-    pub writes: Vec<Write>,
+    pub writes: Vec<WriteOp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Compare {
     Absent(String),
     At(String, i64),
-    /// No key from `from` on and before `end` was written after `since`.
+    /// No key in `[from, end)` was written after `since`.
     Unchanged {
         from: String,
         end: String,
@@ -59,9 +59,9 @@ pub enum Compare {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Write {
+pub struct WriteOp {
     pub key: String,
-    /// Value and TTL in seconds (0: for ever); `None` is a delete.
+    /// The value and the TTL in seconds (0 for none), or `None` for a delete.
     pub put: Option<(String, u32)>,
 }
 
@@ -75,7 +75,7 @@ pub struct Row {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Response {
     /// A revision for each write that changed something.
     Committed(Vec<i64>),
     Failed(Vec<Option<Row>>),
@@ -89,9 +89,9 @@ pub enum Answer {
     Revision(i64),
     Compacted,
     Future,
-    /// It may have happened.
+    /// The request may or may not have been applied.
     Unknown,
-    /// It surely has not happened.
+    /// The request was definitely not applied.
     Unavailable,
 }
 
@@ -102,36 +102,36 @@ pub struct Stream {
     pub from: i64,
     pub opened_us: i64,
     pub batches: Vec<Batch>,
-    pub end: Option<(i64, End)>,
+    pub end: Option<(i64, StreamEnd)>,
 }
 
 #[derive(Clone, Debug)]
 pub struct Batch {
-    pub told_us: i64,
+    pub delivered_us: i64,
     pub events: Vec<Event>,
     pub progress: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum StreamEnd {
     Compacted,
     Unavailable,
-    /// The client went.
-    Left,
-    /// It stood still although there was something to tell.
-    Silent,
+    /// The client closed the stream.
+    Closed,
+    /// The stream delivered nothing although events were pending.
+    Stalled,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    pub kind: Kind,
+    pub kind: ChangeKind,
     pub row: Row,
     pub previous: Option<String>,
     pub previous_revision: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ChangeKind {
     Created,
     Updated,
     Deleted,
@@ -154,8 +154,8 @@ impl Call {
         }
     }
 
-    /// When it was surely over; a call that never came back is never over.
-    pub fn over_us(&self) -> i64 {
+    /// Returns the time by which the call had completed, or `i64::MAX` if it never returned.
+    pub fn completed_us(&self) -> i64 {
         self.returned_us.unwrap_or(i64::MAX)
     }
 }

@@ -1,4 +1,4 @@
-//! Writing a history down while it happens, one line at a time.
+//! Records a history as it happens, one line at a time.
 
 use std::fmt::Display;
 use std::io::Write;
@@ -7,72 +7,77 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 
-/// Microseconds of the machine's monotonic clock, the same in all processes.
+/// Returns the machine's monotonic clock in microseconds. It is the same in all processes.
 pub fn monotonic_us() -> i64 {
     let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec * 1_000_000 + now.tv_nsec / 1_000
 }
 
 pub struct Recorder {
-    begin_us: i64,
+    start_us: i64,
     next_id: AtomicU64,
     out: Mutex<Box<dyn Write + Send>>,
 }
 
 impl Recorder {
-    /// Lines go to `out` as they come, times count from `begin_us` and ids from `first_id`.
-    pub fn new(out: Box<dyn Write + Send>, begin_us: i64, first_id: u64) -> Self {
-        Self { begin_us, next_id: AtomicU64::new(first_id), out: Mutex::new(out) }
+    /// Creates a recorder that writes to `out`. Times are relative to `start_us`, and ids start at
+    /// `first_id`.
+    pub fn new(out: Box<dyn Write + Send>, start_us: i64, first_id: u64) -> Self {
+        Self { start_us, next_id: AtomicU64::new(first_id), out: Mutex::new(out) }
     }
 
-    pub fn begin_us(&self) -> i64 {
-        self.begin_us
+    pub fn start_us(&self) -> i64 {
+        self.start_us
     }
 
-    fn line(&self, us: i64, what: impl Display) {
-        let line = format!("{us} {what}\n");
-        // In one write: a process that is killed leaves whole lines. Who reads may be gone.
+    fn line(&self, us: i64, text: impl Display) {
+        let line = format!("{us} {text}\n");
+        // Use a single write so that a killed process leaves only complete lines. Ignore errors,
+        // since the reader may have exited.
         let _ = self.out.lock().write_all(line.as_bytes());
     }
 
     fn now_us(&self) -> i64 {
-        monotonic_us() - self.begin_us
+        monotonic_us() - self.start_us
     }
 
-    /// Something begins, `verb` being `call`, `final` or `watch`.
-    pub fn begin(&self, verb: &str, what: impl Display) -> u64 {
+    /// Records the start of a call or watch and returns its id. `verb` is `call`, `final` or
+    /// `watch`.
+    pub fn begin(&self, verb: &str, text: impl Display) -> u64 {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        self.line(self.now_us(), format_args!("{verb} {id} {what}"));
+        self.line(self.now_us(), format_args!("{verb} {id} {text}"));
         id
     }
 
-    /// Something that began goes on or ends: `back`, `told`, `end`.
-    pub fn then(&self, verb: &str, id: u64, what: impl Display) {
-        self.line(self.now_us(), format_args!("{verb} {id} {what}"));
+    /// Records a later entry for `id`: a response (`back`), a batch (`told`) or the end of a watch
+    /// (`end`).
+    pub fn append(&self, verb: &str, id: u64, text: impl Display) {
+        self.line(self.now_us(), format_args!("{verb} {id} {text}"));
     }
 
-    /// The store goes `away`, or is `ready` again, or has `renewed` all leases.
+    /// Records the start (`away`) or end (`ready`) of an outage, or the renewal of all leases
+    /// (`renewed`).
     pub fn mark(&self, verb: &str) {
         self.line(self.now_us(), verb);
     }
 
-    /// Lines of another recorder of the same clock.
+    /// Copies a line from another recorder with the same start time.
     pub fn copy(&self, line: &str) {
         let _ = self.out.lock().write_all(format!("{line}\n").as_bytes());
     }
 }
 
-/// What a recorder in this process has written.
+/// A shared in-memory buffer for a recorder's output.
 #[derive(Clone, Default)]
-pub struct Lines(std::sync::Arc<Mutex<Vec<u8>>>);
+pub struct SharedBuffer(std::sync::Arc<Mutex<Vec<u8>>>);
 
-impl Lines {
+impl SharedBuffer {
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.0.lock()).into_owned()
     }
 }
 
-impl Write for Lines {
+impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.0.lock().extend_from_slice(bytes);
         Ok(bytes.len())

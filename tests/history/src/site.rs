@@ -1,4 +1,4 @@
-//! Where a store under test lives, and how it is opened (again).
+//! Sets up the backend for a run, and opens or reopens stores on it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use fp_store_sql::{Dsn, PostgresStore, SqliteStore, TlsFiles, Tuning};
 use history_vfs::Disk;
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use test_servers::endpoint::Served;
+use test_servers::endpoint::TestEndpoint;
 use test_servers::etcd::Etcd;
 use test_servers::postgres::{Cluster, fresh_database};
 use test_servers::proxy::Proxy;
 
 use crate::bugs::Bug;
-use crate::dice::Dice;
+use crate::rng::Rng;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Backend {
@@ -42,7 +42,7 @@ impl Backend {
         }
     }
 
-    /// How many servers of one process share a store.
+    /// Returns how many servers share the store within one process.
     pub fn n_servers(self) -> usize {
         match self {
             Self::Sqlite | Self::Postgres | Self::Etcd | Self::Grpc => 2,
@@ -51,55 +51,55 @@ impl Backend {
     }
 }
 
-/// A place of a run's own.
+/// The files, servers and proxies that belong to one run.
 pub struct Site {
     pub backend: Backend,
     ring_bytes_max: usize,
     memory: Arc<MemoryStore>,
-    /// A file or a URL.
+    /// The path or URL of the store.
     pub address: Mutex<String>,
-    folders: Mutex<Vec<TempDir>>,
+    dirs: Mutex<Vec<TempDir>>,
     pub disk: Mutex<Option<Disk>>,
     pub proxy: Option<Proxy>,
-    /// A server of the run's own, which may crash.
+    /// A dedicated PostgreSQL server, which the run may crash.
     pub cluster: Option<Arc<Cluster>>,
     pub etcd: Option<Etcd>,
-    served: Option<Served>,
+    endpoint: Option<TestEndpoint>,
     pub bug: Option<Bug>,
 }
 
-/// What a run needs beside its store.
+/// Extra infrastructure that a fault needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Needs {
+pub enum Requirement {
     #[default]
     Nothing,
-    /// A proxy before PostgreSQL.
+    /// A proxy in front of PostgreSQL.
     Proxy,
-    /// A PostgreSQL of its own.
+    /// A dedicated PostgreSQL server.
     Cluster,
 }
 
 impl Site {
-    /// `postgres` is the URL of a database that does not exist yet.
+    /// Sets up the backend. `postgres` is the URL of a database that does not exist yet.
     pub async fn new(
         backend: Backend,
         seed: u64,
         postgres: Option<String>,
-        needs: Needs,
+        requirement: Requirement,
     ) -> Result<Self> {
-        // Watchers that fall behind the ring read the table.
-        let ring_bytes_max = *Dice::new(seed).split(1).pick(&[0, 4 << 10, 1 << 20]);
+        // Vary the ring size, so that some runs make watchers read from the table.
+        let ring_bytes_max = *Rng::new(seed).split(1).pick(&[0, 4 << 10, 1 << 20]);
         let mut site = Self {
             backend,
             ring_bytes_max,
             memory: MemoryStore::new(),
             address: Mutex::default(),
-            folders: Mutex::default(),
+            dirs: Mutex::default(),
             disk: Mutex::default(),
             proxy: None,
             cluster: None,
             etcd: None,
-            served: None,
+            endpoint: None,
             bug: None,
         };
         match backend {
@@ -108,9 +108,10 @@ impl Site {
             Backend::Grpc => {
                 site.move_to_new_disk()?;
                 let file = site.address.lock().clone();
-                let served = Served::start(open(Backend::Sqlite, &file, ring_bytes_max).await?);
-                *site.address.lock() = served.url.clone();
-                site.served = Some(served);
+                let endpoint =
+                    TestEndpoint::start(open(Backend::Sqlite, &file, ring_bytes_max).await?);
+                *site.address.lock() = endpoint.url.clone();
+                site.endpoint = Some(endpoint);
             }
             Backend::Etcd => {
                 let etcd = Etcd::start(&["--unsafe-no-fsync=false"]);
@@ -118,14 +119,14 @@ impl Site {
                 site.etcd = Some(etcd);
             }
             Backend::Postgres => {
-                let mut url = if needs == Needs::Cluster {
+                let mut url = if requirement == Requirement::Cluster {
                     let cluster = tokio::task::spawn_blocking(|| Cluster::start(&[])).await?;
                     site.cluster.insert(Arc::new(cluster)).fresh_database()
                 } else {
                     postgres.unwrap_or_else(fresh_database)
                 };
-                if needs == Needs::Proxy {
-                    let port = port_of(&url).context("a URL with a port")?;
+                if requirement == Requirement::Proxy {
+                    let port = port_of(&url).context("the URL has no port")?;
                     let proxy = Proxy::start(port).await;
                     url = url.replace(&format!(":{port}/"), &format!(":{}/", proxy.port));
                     site.proxy = Some(proxy);
@@ -136,12 +137,12 @@ impl Site {
         Ok(site)
     }
 
-    /// A new folder with a disk that is watched; what the old disk has is not taken along.
+    /// Switches to a new, empty directory on a simulated disk.
     pub fn move_to_new_disk(&self) -> Result<()> {
-        let folder = tempfile::tempdir().context("make a folder")?;
-        *self.disk.lock() = Some(Disk::watch(folder.path()));
-        *self.address.lock() = folder.path().join("state.db").display().to_string();
-        self.folders.lock().push(folder);
+        let dir = tempfile::tempdir().context("create a directory")?;
+        *self.disk.lock() = Some(Disk::watch(dir.path()));
+        *self.address.lock() = dir.path().join("state.db").display().to_string();
+        self.dirs.lock().push(dir);
         Ok(())
     }
 
@@ -176,7 +177,7 @@ fn servers(url: &str) -> Result<Servers> {
     Ok(Servers::parse(&[url], fp_store_etcd::TlsFiles::default())?)
 }
 
-/// Opens the store at a file or URL.
+/// Opens the store at a path or URL.
 pub async fn open(
     backend: Backend,
     address: &str,
@@ -191,7 +192,7 @@ pub async fn open(
     };
     Ok(match backend {
         Backend::Memory => MemoryStore::new(),
-        Backend::Etcd => EtcdStore::open(servers(address)?, None).await.context("open the etcd")?,
+        Backend::Etcd => EtcdStore::open(servers(address)?, None).await.context("open etcd")?,
         Backend::Grpc => {
             let opened = EtcdStore::open_ferroplane_store(servers(address)?).await;
             opened.context("open the endpoint")?
@@ -202,7 +203,7 @@ pub async fn open(
             opened.await?.context("open the file")?
         }
         Backend::Postgres => {
-            let dsn = Dsn::parse(address, TlsFiles::default(), None).context("the URL")?;
+            let dsn = Dsn::parse(address, TlsFiles::default(), None).context("parse the URL")?;
             PostgresStore::open(dsn, tuning).await.context("open the database")?
         }
     })

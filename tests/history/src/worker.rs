@@ -1,5 +1,5 @@
-//! Traffic in a process of its own, which may be killed or stopped: it writes its history to its
-//! output as it comes, and ends well when its input does.
+//! Runs traffic in a child process that can be killed or suspended. The worker streams its history
+//! to stdout, and exits cleanly when its stdin closes.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -18,22 +18,22 @@ use crate::record::Recorder;
 use crate::servers::Servers;
 use crate::site::{self, Backend};
 
-/// Told when the store is open.
+/// The line that a worker prints once its store is open.
 const READY: &str = "# ready";
-/// Ids and values of a worker are its own: no two workers come so far.
-const IDS_EACH: u64 = 10_000_000;
+/// The size of each worker's range of ids and values. No worker uses this many.
+const IDS_PER_WORKER: u64 = 10_000_000;
 
-/// What a worker is told, as arguments.
+/// A worker's configuration, passed as command-line arguments.
 #[derive(Clone, Debug)]
 pub struct Job {
     pub backend: Backend,
     pub address: String,
     pub ring_bytes_max: usize,
     pub seed: u64,
-    pub begin_us: i64,
-    /// Which of the run's workers it is.
+    pub start_us: i64,
+    /// The index of this worker within the run.
     pub number: u64,
-    /// Everything is below the clients' prefix: the rest of the store is not looked at.
+    /// Whether to ignore keys outside the clients' prefix.
     pub scoped: bool,
 }
 
@@ -45,35 +45,35 @@ impl Job {
             self.address.clone(),
             self.ring_bytes_max.to_string(),
             self.seed.to_string(),
-            self.begin_us.to_string(),
+            self.start_us.to_string(),
             self.number.to_string(),
             self.scoped.to_string(),
         ]
     }
 
-    /// From the arguments behind `worker`.
+    /// Parses the arguments that follow `worker`.
     pub fn parse(args: &[String]) -> Result<Self> {
-        let [backend, address, ring, seed, begin_us, number, scoped] = args else {
-            anyhow::bail!("a worker has seven arguments");
+        let [backend, address, ring, seed, start_us, number, scoped] = args else {
+            anyhow::bail!("a worker takes seven arguments");
         };
         let backend = Backend::ALL.into_iter().find(|b| b.name() == backend);
         Ok(Self {
-            backend: backend.context("the backend")?,
+            backend: backend.context("unknown backend")?,
             address: address.clone(),
             ring_bytes_max: ring.parse()?,
             seed: seed.parse()?,
-            begin_us: begin_us.parse()?,
+            start_us: start_us.parse()?,
             number: number.parse()?,
             scoped: scoped.parse()?,
         })
     }
 }
 
-/// The worker's whole life.
+/// The main function of a worker process.
 pub async fn work(job: Job) -> Result<()> {
     let store = site::open(job.backend, &job.address, job.ring_bytes_max).await?;
-    let first = (job.number + 1) * IDS_EACH;
-    let recorder = Recorder::new(Box::new(std::io::stdout()), job.begin_us, first);
+    let first = (job.number + 1) * IDS_PER_WORKER;
+    let recorder = Recorder::new(Box::new(std::io::stdout()), job.start_us, first);
     recorder.copy(READY);
     let servers = Arc::new(Servers::new(1, recorder));
     servers.replace(0, Some(store.clone()));
@@ -86,18 +86,18 @@ pub async fn work(job: Job) -> Result<()> {
     Ok(())
 }
 
-/// A worker that runs, as the run sees it.
+/// A handle to a running worker process.
 pub struct Worker {
     child: Child,
     input: Option<ChildStdin>,
-    copying: JoinHandle<()>,
+    copy_task: JoinHandle<()>,
 }
 
 impl Worker {
-    /// Starts one and waits until its store is open; and how long that took.
+    /// Starts a worker and waits until its store is open. Also returns how long that took.
     pub async fn start(job: &Job, recorder: Arc<Recorder>) -> Result<(Self, Duration)> {
-        let begun = Instant::now();
-        let mut child = Command::new(program()?)
+        let started = Instant::now();
+        let mut child = Command::new(binary()?)
             .args(job.args())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -105,54 +105,54 @@ impl Worker {
             .spawn()
             .context("run a worker")?;
         let input = child.stdin.take();
-        let mut lines = BufReader::new(child.stdout.take().context("it is piped")?);
+        let mut lines = BufReader::new(child.stdout.take().context("stdout is not piped")?);
         let (ready, is_ready) = oneshot::channel();
-        let copying = tokio::spawn(async move {
+        let copy_task = tokio::spawn(async move {
             let mut ready = Some(ready);
             let mut line = String::new();
-            // What the kill has cut off is not a line.
+            // Ignore a final line that was cut off by a kill.
             while matches!(lines.read_line(&mut line).await, Ok(1..)) && line.ends_with('\n') {
-                let whole = line.trim_end();
-                if whole == READY {
-                    // Who no longer waits has dropped the receiver.
+                let trimmed = line.trim_end();
+                if trimmed == READY {
+                    // The caller may have stopped waiting.
                     ready.take().map(|ready| ready.send(()));
                 } else {
-                    recorder.copy(whole);
+                    recorder.copy(trimmed);
                 }
                 line.clear();
             }
         });
-        let worker = Self { child, input, copying };
-        is_ready.await.context("a worker ended before its store was open")?;
-        Ok((worker, begun.elapsed()))
+        let worker = Self { child, input, copy_task };
+        is_ready.await.context("a worker exited before opening its store")?;
+        Ok((worker, started.elapsed()))
     }
 
     pub fn signal(&self, signal: rustix::process::Signal) -> Result<()> {
-        let id = self.child.id().context("it runs")?;
-        let pid = rustix::process::Pid::from_raw(id as i32).context("a process id")?;
+        let id = self.child.id().context("the worker is not running")?;
+        let pid = rustix::process::Pid::from_raw(id as i32).context("invalid process id")?;
         rustix::process::kill_process(pid, signal).context("send a signal")
     }
 
-    /// kill -9; returns when all that it had told is written down.
+    /// Kills the worker with SIGKILL and waits until all its output is recorded.
     pub async fn kill(mut self) -> Result<()> {
         self.child.kill().await.context("kill a worker")?;
-        self.copying.await.context("copy what it told")
+        self.copy_task.await.context("copy the worker's output")
     }
 
-    /// Lets it finish.
+    /// Stops the worker cleanly and waits for it to exit.
     pub async fn finish(mut self) -> Result<()> {
         drop(self.input.take());
-        let ended = self.child.wait().await?;
-        self.copying.await.context("copy what it told")?;
-        anyhow::ensure!(ended.success(), "a worker ended with {ended}");
+        let status = self.child.wait().await?;
+        self.copy_task.await.context("copy the worker's output")?;
+        anyhow::ensure!(status.success(), "a worker failed with {status}");
         Ok(())
     }
 }
 
-/// The program `history`: this one, or beside the tests that use it.
-fn program() -> Result<PathBuf> {
+/// Returns the path of the `history` binary: `$HISTORY` if set, otherwise the current executable.
+fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("HISTORY") {
         return Ok(path.into());
     }
-    std::env::current_exe().context("find this program")
+    std::env::current_exe().context("find the current executable")
 }

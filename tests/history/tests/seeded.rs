@@ -10,12 +10,12 @@ use expect_test::expect;
 use history::bugs::Bug;
 use test_servers::postgres;
 
-/// Seeds that are tried until the bug has shown; most show in the first, some need luck in timing.
+/// The seeds to try for each bug. Most bugs show up with the first, but some depend on timing.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=60;
-/// Runs at the same time: most of a run is waiting.
-const N_AT_ONCE: usize = 4;
+/// The number of concurrent runs. A run spends most of its time waiting.
+const CONCURRENCY: usize = 4;
 
-/// A bug, the run that meets it, and the property that it breaks.
+/// Each bug, with a run that triggers it and the property that it violates.
 const TABLE: &[(Bug, &str, &str)] = &[
     (Bug::ShortList, "sqlite none", "Snapshot"),
     (Bug::LosesEvent, "sqlite none", "Reliable"),
@@ -40,8 +40,8 @@ const TABLE: &[(Bug, &str, &str)] = &[
     (Bug::SplitsTxn, "sqlite none", "Atomic"),
 ];
 
-/// What is found in a run, by property.
-fn found(run: &str, seed: u64, bug: Option<Bug>) -> BTreeSet<String> {
+/// Executes a run and returns the names of the violated properties.
+fn violated_properties(run: &str, seed: u64, bug: Option<Bug>) -> BTreeSet<String> {
     let mut words = run.split(' ');
     let (backend, fault) = (words.next().expect("a backend"), words.next().expect("a fault"));
     let mut command = Command::new(env!("CARGO_BIN_EXE_history"));
@@ -53,26 +53,26 @@ fn found(run: &str, seed: u64, bug: Option<Bug>) -> BTreeSet<String> {
     if backend == "postgres" {
         command.args(["--postgres", &postgres::fresh_database()]);
     }
-    let output = command.output().expect("run the program");
-    let said = String::from_utf8_lossy(&output.stdout);
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code().is_some_and(|code| code < 2), "{run} {bug:?}: {said}{errors}");
+    let output = command.output().expect("run the history binary");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code().is_some_and(|code| code < 2), "{run} {bug:?}: {stdout}{stderr}");
     let property = |line: &str| Some(line.split_once(": ")?.0.to_owned());
-    said.lines().skip(1).filter_map(property).filter(|word| !word.contains(' ')).collect()
+    stdout.lines().skip(1).filter_map(property).filter(|word| !word.contains(' ')).collect()
 }
 
-/// Runs `one` for each number below `n`, a few at the same time.
-fn at_once(n: usize, one: impl Fn(usize) + Sync) {
+/// Calls `f` for each number in `0..n`, on [`CONCURRENCY`] threads.
+fn for_each_concurrently(n: usize, f: impl Fn(usize) + Sync) {
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
-        for _ in 0..N_AT_ONCE {
+        for _ in 0..CONCURRENCY {
             scope.spawn(|| {
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
                     if number >= n {
                         return;
                     }
-                    one(number);
+                    f(number);
                 }
             });
         }
@@ -82,12 +82,15 @@ fn at_once(n: usize, one: impl Fn(usize) + Sync) {
 #[test]
 fn every_bug_is_caught() {
     let lines = Mutex::new(vec![String::new(); TABLE.len()]);
-    at_once(TABLE.len(), |number| {
+    for_each_concurrently(TABLE.len(), |number| {
         let (bug, run, property) = TABLE[number];
-        let caught = SEEDS.into_iter().find(|seed| found(run, *seed, Some(bug)).contains(property));
+        let caught = SEEDS
+            .into_iter()
+            .find(|seed| violated_properties(run, *seed, Some(bug)).contains(property));
         if let Some(seed) = caught {
             println!("{bug:?}: {property} ({run}, seed {seed})");
-            lines.lock().expect("nobody panics")[number] = format!("{bug:?}: {property}\n");
+            lines.lock().expect("the mutex is not poisoned")[number] =
+                format!("{bug:?}: {property}\n");
         }
     });
     expect![[r#"
@@ -113,13 +116,13 @@ fn every_bug_is_caught() {
         StaleRead: Fresh
         SplitsTxn: Atomic
     "#]]
-    .assert_eq(&lines.into_inner().expect("nobody panics").concat());
+    .assert_eq(&lines.into_inner().expect("the mutex is not poisoned").concat());
     assert!(Bug::ALL.iter().all(|bug| TABLE.iter().any(|(known, ..)| known == bug)));
 }
 
-/// A few runs of each backend, each with another fault: nothing is found.
+/// Runs each backend with various faults and expects no violations.
 #[test]
-fn without_a_bug_nothing_is_found() {
+fn faults_cause_no_violations() {
     let runs = [
         "memory none",
         "memory compact-each",
@@ -145,9 +148,14 @@ fn without_a_bug_nothing_is_found() {
         "grpc kill",
         "grpc stop",
     ];
-    at_once(runs.len(), |number| {
+    for_each_concurrently(runs.len(), |number| {
         let seed = 100 + number as u64;
-        assert_eq!(found(runs[number], seed, None), BTreeSet::new(), "{} {seed}", runs[number]);
+        assert_eq!(
+            violated_properties(runs[number], seed, None),
+            BTreeSet::new(),
+            "{} {seed}",
+            runs[number]
+        );
     });
 }
 

@@ -1,5 +1,5 @@
-//! What the integration tests share: the real program on a port of its own, kubectl, and plain
-//! requests.
+//! The integration test harness. It runs the real binary on a free port and drives it with kubectl
+//! or plain HTTP requests.
 
 pub mod raw;
 pub mod receiver;
@@ -16,32 +16,32 @@ use serde_json::Value;
 use tempfile::TempDir;
 use test_servers::{etcd, free_port, postgres};
 
-/// How long anything may take before a test gives up.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+/// The default timeout for anything that a test waits for.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The program under test. `make test` builds it and says where it is.
-pub fn program() -> PathBuf {
-    path_of("FERROPLANE", "")
+/// Returns the path of the binary under test. `make test` builds it and sets `FERROPLANE`.
+pub fn binary() -> PathBuf {
+    path_from_env("FERROPLANE", "")
 }
 
-/// The folder of kubectl and the other tools.
+/// Returns the path of a test tool such as kubectl.
 pub fn tool(name: &str) -> PathBuf {
-    path_of("TOOLS", name)
+    path_from_env("TOOLS", name)
 }
 
-fn path_of(variable: &str, name: &str) -> PathBuf {
+fn path_from_env(variable: &str, name: &str) -> PathBuf {
     let Some(path) = std::env::var_os(variable) else {
         panic!("{variable} is not set: run the integration tests with `make integration`");
     };
     if name.is_empty() { path.into() } else { Path::new(&path).join(name) }
 }
 
-/// A temporary folder for the files that flags name.
+/// A temporary directory for files that are passed to the server in flags.
 pub struct Files(TempDir);
 
 impl Default for Files {
     fn default() -> Self {
-        Self(tempfile::tempdir().expect("make a folder"))
+        Self(tempfile::tempdir().expect("create a directory"))
     }
 }
 
@@ -54,26 +54,26 @@ impl Files {
     }
 }
 
-/// A server that runs, and its root directory.
+/// A running server and its root directory.
 pub struct Server {
     child: Child,
     pub root: PathBuf,
     pub url: String,
     agent: ureq::Agent,
-    /// Kept so that the folder lives as long as the server.
+    /// Keeps the temporary directory alive for as long as the server.
     _dir: Option<Arc<TempDir>>,
     plugins: PathBuf,
 }
 
-/// How a request ended.
+/// A fully buffered HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     pub code: u16,
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
 }
 
-impl Answer {
+impl Response {
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body)
             .unwrap_or_else(|e| panic!("{e}: {}", String::from_utf8_lossy(&self.body)))
@@ -87,8 +87,8 @@ impl Answer {
         self.headers.iter().find(|(k, _)| k.eq_ignore_ascii_case(name)).map(|(_, v)| v.as_str())
     }
 
-    /// `code [reason]`, or the code alone when the body is no `Status`.
-    pub fn verdict(&self) -> String {
+    /// Formats the response as `code [reason]`, or just the code if the body is not a `Status`.
+    pub fn code_and_reason(&self) -> String {
         let status: Option<Value> = serde_json::from_slice(&self.body).ok();
         match status.as_ref().filter(|s| s["kind"] == "Status").map(|s| &s["reason"]) {
             Some(Value::String(reason)) => format!("{} [{reason}]", self.code),
@@ -96,8 +96,8 @@ impl Answer {
         }
     }
 
-    /// `code reason: message`, as tests compare refusals.
-    pub fn refusal(&self) -> String {
+    /// Formats an error response as `code reason: message`.
+    pub fn error_summary(&self) -> String {
         let status = self.json();
         let text = |key: &str| status.get(key).and_then(Value::as_str).unwrap_or("").to_owned();
         format!("{} {}: {}", self.code, text("reason"), text("message"))
@@ -105,14 +105,14 @@ impl Answer {
 }
 
 impl Server {
-    /// Starts a server in a fresh folder.
+    /// Starts a server in a new temporary directory.
     pub fn start() -> Self {
         Self::start_with(&[])
     }
 
-    /// Starts a server in a fresh folder, with more flags.
+    /// Like [`Server::start`], with extra flags.
     pub fn start_with(flags: &[&str]) -> Self {
-        let dir = Arc::new(tempfile::tempdir().expect("make a folder"));
+        let dir = Arc::new(tempfile::tempdir().expect("create a directory"));
         let root = dir.path().join("root");
         let mut server = Self::start_in(&root, flags).expect("start the server");
         server._dir = Some(dir);
@@ -124,13 +124,14 @@ impl Server {
         Self::start_on(root, 0, flags)
     }
 
-    /// The same on the port of an earlier one, for clients that stay; 0 is a free port.
+    /// Like [`Server::start_in`], but on the given port, so that clients can reconnect after a
+    /// restart. Port 0 picks a free port.
     pub fn start_on(root: &Path, port: u16, flags: &[&str]) -> Result<Self> {
         install_crypto();
         let _ = std::fs::remove_file(root.join("port"));
         let log = root.with_extension("log");
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&log)?;
-        let mut command = Command::new(program());
+        let mut command = Command::new(binary());
         command
             .arg("start")
             .arg(format!("--root-directory={}", root.display()))
@@ -142,25 +143,25 @@ impl Server {
             .stderr(log);
         let url = if port == 0 { String::new() } else { format!("https://127.0.0.1:{port}") };
         let mut server = Self::spawn(&mut command, root, url)?;
-        server.await_ready(PATIENCE)?;
+        server.await_ready(TIMEOUT)?;
         server.link_plugins()?;
         Ok(server)
     }
 
-    /// Starts another program with kcp's flags and files, at a port that is free, and waits until
-    /// it is ready: to see what it makes of our data. `log` is beside the root directory.
-    pub fn start_other(
-        program: &Path,
+    /// Starts a different binary that accepts kcp's flags, such as Go kcp, on a free port and waits
+    /// until it is ready. The log is written next to the root directory.
+    pub fn start_binary(
+        binary: &Path,
         root: &Path,
         flags: &[&str],
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Self> {
         install_crypto();
-        // One of ours may have written it.
+        // An earlier Ferroplane run may have left a port file behind.
         let _ = std::fs::remove_file(root.join("port"));
         let log = std::fs::File::create(root.with_extension("log"))?;
         let port = free_port();
-        let mut command = Command::new(program);
+        let mut command = Command::new(binary);
         command
             .arg("start")
             .arg(format!("--root-directory={}", root.display()))
@@ -168,14 +169,14 @@ impl Server {
             .args(flags)
             .stderr(log);
         let mut server = Self::spawn(&mut command, root, format!("https://127.0.0.1:{port}"))?;
-        server.await_ready(patience)?;
+        server.await_ready(timeout)?;
         Ok(server)
     }
 
     fn spawn(command: &mut Command, root: &Path, url: String) -> Result<Self> {
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         Ok(Self {
-            child: child.context("run the program")?,
+            child: child.context("run the binary")?,
             root: root.to_owned(),
             url,
             agent: agent(),
@@ -184,13 +185,13 @@ impl Server {
         })
     }
 
-    fn await_ready(&mut self, patience: Duration) -> Result<()> {
-        let deadline = Instant::now() + patience;
+    fn await_ready(&mut self, timeout: Duration) -> Result<()> {
+        let deadline = Instant::now() + timeout;
         loop {
             if let Some(status) = self.child.try_wait()? {
                 let log =
                     std::fs::read_to_string(self.root.with_extension("log")).unwrap_or_default();
-                bail!("the server ended with {status}: {log}");
+                bail!("the server exited with {status}: {log}");
             }
             if let Ok(port) = std::fs::read_to_string(self.root.join("port")) {
                 self.url = format!("https://127.0.0.1:{}", port.trim());
@@ -199,19 +200,19 @@ impl Server {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!("the server is not ready after {patience:?}");
+                bail!("the server is not ready after {timeout:?}");
             }
             std::thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// kubectl finds its plugins by name on the path.
+    /// Creates the symlinks through which kubectl finds the plugins on `PATH`.
     fn link_plugins(&self) -> Result<()> {
         std::fs::create_dir_all(&self.plugins)?;
         for name in ["kubectl-ws", "kubectl-kcp", "kubectl-create-workspace"] {
             let link = self.plugins.join(name);
             if !link.exists() {
-                std::os::unix::fs::symlink(program(), link)?;
+                std::os::unix::fs::symlink(binary(), link)?;
             }
         }
         Ok(())
@@ -229,7 +230,7 @@ impl Server {
         self.root.join("admin.kubeconfig")
     }
 
-    /// The token of a user of the admin kubeconfig.
+    /// Returns the token of `user` from the admin kubeconfig.
     pub fn token(&self, user: &str) -> String {
         let text = std::fs::read(self.kubeconfig()).expect("read the kubeconfig");
         let (config, _) = fp_object::yaml::decode_value(&text).expect("parse the kubeconfig");
@@ -239,31 +240,31 @@ impl Server {
         found["user"]["token"].as_str().expect("a token").to_owned()
     }
 
-    /// A GET without credentials.
-    pub fn get(&self, path: &str) -> Result<Answer> {
+    /// Sends a GET request without credentials.
+    pub fn get(&self, path: &str) -> Result<Response> {
         self.request("GET", path, None, &[], b"")
     }
 
-    /// A request as `kcp-admin`.
-    pub fn admin(&self, method: &str, path: &str, body: &Value) -> Answer {
+    /// Sends a request as `kcp-admin`.
+    pub fn admin(&self, method: &str, path: &str, body: &Value) -> Response {
         self.as_user("kcp-admin", method, path, body)
     }
 
-    /// A request as `shard-admin`.
-    pub fn master(&self, method: &str, path: &str, body: &Value) -> Answer {
+    /// Sends a request as `shard-admin`, a member of `system:masters`.
+    pub fn shard_admin(&self, method: &str, path: &str, body: &Value) -> Response {
         self.as_user("shard-admin", method, path, body)
     }
 
-    fn as_user(&self, user: &str, method: &str, path: &str, body: &Value) -> Answer {
+    fn as_user(&self, user: &str, method: &str, path: &str, body: &Value) -> Response {
         let text = if body.is_null() { String::new() } else { body.to_string() };
-        let kind =
+        let content_type =
             if method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
-        let headers = [("Content-Type", kind), ("Accept", "application/json")];
+        let headers = [("Content-Type", content_type), ("Accept", "application/json")];
         self.request(method, path, Some(&self.token(user)), &headers, text.as_bytes())
-            .expect("an answer")
+            .expect("a response")
     }
 
-    /// Any request; an error is a transport's.
+    /// Sends an arbitrary request. Only transport failures are returned as errors.
     pub fn request(
         &self,
         method: &str,
@@ -271,7 +272,7 @@ impl Server {
         token: Option<&str>,
         headers: &[(&str, &str)],
         body: &[u8],
-    ) -> Result<Answer> {
+    ) -> Result<Response> {
         let mut request =
             ureq::http::Request::builder().method(method).uri(format!("{}{path}", self.url));
         if let Some(token) = token {
@@ -280,22 +281,22 @@ impl Server {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let mut answer = self.agent.run(request.body(body)?)?;
+        let mut response = self.agent.run(request.body(body)?)?;
         let mut bytes = Vec::new();
-        answer.body_mut().as_reader().read_to_end(&mut bytes)?;
+        response.body_mut().as_reader().read_to_end(&mut bytes)?;
         let text = |v: &ureq::http::HeaderValue| String::from_utf8_lossy(v.as_bytes()).into_owned();
-        let headers = answer.headers().iter().map(|(k, v)| (k.to_string(), text(v))).collect();
-        Ok(Answer { code: answer.status().as_u16(), headers, body: bytes })
+        let headers = response.headers().iter().map(|(k, v)| (k.to_string(), text(v))).collect();
+        Ok(Response { code: response.status().as_u16(), headers, body: bytes })
     }
 
-    /// kubectl with the admin kubeconfig: its output (both streams) and exit code.
+    /// Runs kubectl with the admin kubeconfig. Returns its combined output and exit code.
     pub fn kubectl(&self, args: &[&str]) -> (String, i32) {
         self.kubectl_with(&self.kubeconfig(), args)
     }
 
     pub fn kubectl_with(&self, kubeconfig: &Path, args: &[&str]) -> (String, i32) {
         let mut command = Command::new(tool("kubectl"));
-        let output = self.settle(&mut command, kubeconfig).args(args).output();
+        let output = self.set_kubectl_env(&mut command, kubeconfig).args(args).output();
         let output = output.expect("run kubectl");
         let text = [output.stdout, output.stderr]
             .map(|b| String::from_utf8_lossy(&b).into_owned())
@@ -303,19 +304,21 @@ impl Server {
         (text, output.status.code().unwrap_or(-1))
     }
 
-    /// A line typed at a shell in `folder`, which finds kubectl and the plugins: its output (both
-    /// streams as they come) and exit code.
-    pub fn shell(&self, line: &str, folder: &Path, variables: &[(&str, &str)]) -> (String, i32) {
+    /// Runs a shell command in `dir`, with kubectl and the plugins on `PATH`. Returns its
+    /// interleaved stdout and stderr, and its exit code.
+    pub fn shell(&self, line: &str, dir: &Path, variables: &[(&str, &str)]) -> (String, i32) {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("exec 2>&1; {line}")]);
-        command.current_dir(folder).envs(variables.iter().copied());
-        let output = self.settle(&mut command, &self.kubeconfig()).output().expect("run sh");
+        command.current_dir(dir).envs(variables.iter().copied());
+        let output =
+            self.set_kubectl_env(&mut command, &self.kubeconfig()).output().expect("run sh");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         (text, output.status.code().unwrap_or(-1))
     }
 
-    /// The environment of kubectl: this server, our plugins, nothing of the person who tests.
-    fn settle<'a>(&self, command: &'a mut Command, kubeconfig: &Path) -> &'a mut Command {
+    /// Points kubectl at this server and the plugins, and isolates it from the developer's own
+    /// configuration.
+    fn set_kubectl_env<'a>(&self, command: &'a mut Command, kubeconfig: &Path) -> &'a mut Command {
         let path = std::env::var("PATH").unwrap_or_default();
         let tools = tool("kubectl").parent().map(Path::to_owned).unwrap_or_default();
         command
@@ -326,36 +329,37 @@ impl Server {
             .stdin(Stdio::null())
     }
 
-    /// kubectl that must succeed: its output.
+    /// Runs kubectl, asserts that it succeeds and returns its output.
     pub fn kubectl_ok(&self, args: &[&str]) -> String {
         let (text, code) = self.kubectl(args);
         assert_eq!(code, 0, "kubectl {args:?}: {text}");
         text
     }
 
-    /// Waits until `what` yields something.
-    pub fn until<T>(&self, name: &str, mut what: impl FnMut() -> Option<T>) -> T {
-        let deadline = Instant::now() + PATIENCE;
+    /// Calls `poll` until it returns a value. Panics after [`TIMEOUT`].
+    pub fn wait_until<T>(&self, name: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            if let Some(found) = what() {
+            if let Some(found) = poll() {
                 return found;
             }
-            assert!(Instant::now() < deadline, "{name}: not after {PATIENCE:?}");
+            assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?} waiting for: {name}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
 
-    /// A workspace below root that is ready; answers its logical cluster.
-    pub fn workspace(&self, name: &str) -> String {
+    /// Creates a workspace under root, waits until it is ready and returns its logical cluster
+    /// name.
+    pub fn create_workspace(&self, name: &str) -> String {
         let body = serde_json::json!({
             "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": name},
             "spec": {"type": {"name": "universal", "path": "root"}},
         });
-        let made =
+        let created =
             self.admin("POST", "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces", &body);
-        assert_eq!(made.code, 201, "{}", made.text());
+        assert_eq!(created.code, 201, "{}", created.text());
         let path = format!("/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces/{name}");
-        self.until("workspace is Ready", || {
+        self.wait_until("workspace is Ready", || {
             let workspace = self.admin("GET", &path, &Value::Null).json();
             let ready = workspace["status"]["phase"] == "Ready";
             ready.then(|| workspace["spec"]["cluster"].as_str().expect("a cluster").to_owned())
@@ -367,7 +371,7 @@ impl Server {
         let _ = rustix::process::kill_process(pid, signal);
     }
 
-    /// SIGTERM; the exit code and how long it took.
+    /// Sends SIGTERM and waits. Returns the exit code and how long the shutdown took.
     pub fn stop(&mut self) -> (Option<i32>, Duration) {
         let start = Instant::now();
         self.signal(rustix::process::Signal::TERM);
@@ -375,17 +379,17 @@ impl Server {
         (status.code(), start.elapsed())
     }
 
-    /// SIGTERM alone.
+    /// Sends SIGTERM without waiting.
     pub fn terminate(&self) {
         self.signal(rustix::process::Signal::TERM);
     }
 
-    /// The exit code of one that was told to end; `None` when it does not. What we are connected
-    /// with ourselves is closed.
+    /// Closes the harness's connections and waits for the server to exit. Returns the exit code, or
+    /// `None` on timeout.
     pub fn wait(&mut self) -> Option<i32> {
         self.agent = agent();
-        let began = Instant::now();
-        while began.elapsed() < PATIENCE {
+        let started = Instant::now();
+        while started.elapsed() < TIMEOUT {
             if let Some(status) = self.child.try_wait().expect("wait for the server") {
                 return status.code();
             }
@@ -394,22 +398,22 @@ impl Server {
         None
     }
 
-    /// SIGSTOP: its clock runs on, it does not.
+    /// Suspends the process with SIGSTOP. Its clocks keep running.
     pub fn pause(&self) {
         self.signal(rustix::process::Signal::STOP);
     }
 
-    /// SIGCONT.
+    /// Resumes the process with SIGCONT.
     pub fn resume(&self) {
         self.signal(rustix::process::Signal::CONT);
     }
 
-    /// What it has logged so far.
+    /// Returns the server's log so far.
     pub fn log(&self) -> String {
         std::fs::read_to_string(self.root.with_extension("log")).unwrap_or_default()
     }
 
-    /// SIGKILL.
+    /// Kills the process with SIGKILL.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -422,8 +426,8 @@ impl Drop for Server {
     }
 }
 
-/// With STORE=postgres or STORE=etcd, servers that no test gives a store keep their objects in a
-/// PostgreSQL, in a database for each root directory, or in an etcd, under a prefix for each.
+/// Returns the flags for the store selected by `STORE=postgres` or `STORE=etcd`, unless the test
+/// sets its own store. Each root directory gets a separate database or etcd prefix.
 fn store_flags(root: &Path, flags: &[&str]) -> Vec<String> {
     let store = std::env::var("STORE").unwrap_or_default();
     if store.is_empty() || flags.iter().any(|flag| flag.starts_with("--etcd-servers")) {
@@ -450,15 +454,15 @@ fn install_crypto() {
     });
 }
 
-/// A client that trusts any certificate and follows no redirect: the servers under test make their
-/// own certificates, and which one answers is known by its port.
+/// Returns an HTTP client that does not follow redirects. It trusts any certificate, because the
+/// servers under test generate their own.
 pub fn agent() -> ureq::Agent {
     install_crypto();
     let tls = ureq::tls::TlsConfig::builder().disable_verification(true).build();
     ureq::Agent::config_builder()
         .tls_config(tls)
         .http_status_as_error(false)
-        .timeout_global(Some(PATIENCE))
+        .timeout_global(Some(TIMEOUT))
         .max_redirects(0)
         .build()
         .into()

@@ -1,5 +1,5 @@
-//! Requests as bytes: a TLS connection that sends what no HTTP library would, and what a request
-//! costs the server.
+//! Sends raw bytes over TLS, including requests that an HTTP library would reject, and measures the
+//! server's CPU and memory use.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -10,18 +10,18 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 
-use crate::{Answer, PATIENCE, Server};
+use crate::{Response, Server, TIMEOUT};
 
 /// A TLS connection to the server.
-pub struct Raw {
+pub struct RawConnection {
     stream: StreamOwned<ClientConnection, TcpStream>,
-    /// Read and not yet taken.
-    left: Vec<u8>,
+    /// Bytes that have been received but not yet consumed.
+    unread: Vec<u8>,
 }
 
 impl Server {
-    /// Connects; `protocol` is the one of ALPN: `http/1.1` or `h2`.
-    pub fn connect(&self, protocol: &str) -> Raw {
+    /// Opens a connection with the given ALPN protocol, `http/1.1` or `h2`.
+    pub fn connect(&self, protocol: &str) -> RawConnection {
         crate::install_crypto();
         let mut config = ClientConfig::builder()
             .dangerous()
@@ -30,15 +30,15 @@ impl Server {
         config.alpn_protocols = vec![protocol.as_bytes().to_vec()];
         let address = self.url.trim_start_matches("https://");
         let tcp = TcpStream::connect(address).expect("connect to the server");
-        tcp.set_read_timeout(Some(PATIENCE)).expect("set a timeout");
-        tcp.set_write_timeout(Some(PATIENCE)).expect("set a timeout");
+        tcp.set_read_timeout(Some(TIMEOUT)).expect("set a timeout");
+        tcp.set_write_timeout(Some(TIMEOUT)).expect("set a timeout");
         tcp.set_nodelay(true).expect("set no delay");
         let name = ServerName::try_from("localhost").expect("a name");
         let tls = ClientConnection::new(Arc::new(config), name).expect("a client");
-        Raw { stream: StreamOwned::new(tls, tcp), left: Vec::new() }
+        RawConnection { stream: StreamOwned::new(tls, tcp), unread: Vec::new() }
     }
 
-    /// One request on a connection of its own, its target sent as it stands here.
+    /// Sends one request on a new connection. The request target is sent verbatim.
     pub fn send(
         &self,
         method: &str,
@@ -46,7 +46,7 @@ impl Server {
         token: Option<&str>,
         headers: &[(&str, &str)],
         body: &[u8],
-    ) -> Answer {
+    ) -> Response {
         let mut head = format!("{method} {target} HTTP/1.1\r\nHost: localhost\r\n");
         if let Some(token) = token {
             head.push_str(&format!("Authorization: Bearer {token}\r\n"));
@@ -57,56 +57,57 @@ impl Server {
         head.push_str(&format!("Connection: close\r\nContent-Length: {}\r\n\r\n", body.len()));
         let mut raw = self.connect("http/1.1");
         raw.write(&[head.as_bytes(), body].concat());
-        raw.answer()
+        raw.read_response()
     }
 
-    /// Fails unless the server answers.
+    /// Asserts that the server is still ready.
     pub fn assert_alive(&self, after: &str) {
-        let answer = self.send("GET", "/readyz", None, &[], b"");
-        assert_eq!(answer.code, 200, "after {after}: {}", answer.text());
+        let response = self.send("GET", "/readyz", None, &[], b"");
+        assert_eq!(response.code, 200, "after {after}: {}", response.text());
     }
 
-    /// What `work` costs the server, once it is at rest from what came before.
-    pub fn cost<T>(&self, work: impl FnOnce() -> T) -> (T, Cost) {
-        self.rest();
-        // 5 sets the peak back to what is resident now (proc_pid_clear_refs(5)).
+    /// Waits until the server is idle, then runs `work` and measures the server's resource use.
+    pub fn measure<T>(&self, work: impl FnOnce() -> T) -> (T, Cost) {
+        self.wait_until_idle();
+        // Writing 5 resets the peak RSS to the current RSS; see proc_pid_clear_refs(5).
         std::fs::write(format!("/proc/{}/clear_refs", self.pid()), "5").expect("reset the peak");
         let (cpu, resident) = (self.cpu_ns(), self.memory_kib("VmRSS:"));
-        let done = work();
+        let result = work();
         let peak = self.memory_kib("VmHWM:");
         let cost = Cost {
             cpu_us: self.cpu_ns().saturating_sub(cpu) / 1000,
             peak_kib: peak.saturating_sub(resident),
         };
-        (done, cost)
+        (result, cost)
     }
 
-    /// Waits until the server has nothing to do, or [`PATIENCE`] has gone by.
-    pub fn rest(&self) {
-        const LOOKED_AT: Duration = Duration::from_millis(50);
-        const AT_REST_NS: u64 = 1_000_000;
-        let began = Instant::now();
+    /// Waits until the server is idle, for at most [`TIMEOUT`].
+    pub fn wait_until_idle(&self) {
+        const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+        const IDLE_CPU_NS: u64 = 1_000_000;
+        let started = Instant::now();
         let mut cpu = self.cpu_ns();
-        while began.elapsed() < PATIENCE {
-            std::thread::sleep(LOOKED_AT);
+        while started.elapsed() < TIMEOUT {
+            std::thread::sleep(SAMPLE_INTERVAL);
             let now = self.cpu_ns();
-            if now.saturating_sub(cpu) < AT_REST_NS {
+            if now.saturating_sub(cpu) < IDLE_CPU_NS {
                 return;
             }
             cpu = now;
         }
     }
 
-    /// CPU time of all threads so far. A thread that has ended is no longer counted, so it is the
-    /// exact sum or the process's own in hundredths, whichever is more.
+    /// Returns the server's CPU time so far. The sum over threads is precise but misses threads
+    /// that have exited, while the process total only has a resolution of 10 ms. This returns the
+    /// larger of the two.
     fn cpu_ns(&self) -> u64 {
-        let folder = format!("/proc/{}/task", self.pid());
-        let threads = std::fs::read_dir(folder).expect("the server runs");
-        let of_thread = |entry: std::io::Result<std::fs::DirEntry>| -> Option<u64> {
+        let dir = format!("/proc/{}/task", self.pid());
+        let threads = std::fs::read_dir(dir).expect("the server is running");
+        let thread_cpu_ns = |entry: std::io::Result<std::fs::DirEntry>| -> Option<u64> {
             let text = std::fs::read_to_string(entry.ok()?.path().join("schedstat")).ok()?;
             text.split_ascii_whitespace().next()?.parse().ok()
         };
-        let exact: u64 = threads.filter_map(of_thread).sum();
+        let exact: u64 = threads.filter_map(thread_cpu_ns).sum();
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).expect("stat");
         let fields: Vec<u64> = stat
             .rsplit(')')
@@ -115,15 +116,17 @@ impl Server {
             .split_ascii_whitespace()
             .map(|f| f.parse().unwrap_or(0))
             .collect();
-        // utime and stime are fields 14 and 15; the name has taken two.
+        // utime and stime are fields 14 and 15. The first two fields, pid and name, were stripped
+        // above.
         exact.max((fields[11] + fields[12]) * 10_000_000)
     }
 
-    /// The most that the stack of any of the server's threads has grown to, in KiB: what is
-    /// resident of the mapping that the thread's stack pointer is in.
+    /// Returns the peak stack use of any server thread, measured as the resident size of the
+    /// mapping that contains the thread's stack pointer.
     pub fn deepest_stack_kib(&self) -> u64 {
-        let of = |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", self.pid()));
-        let maps = of("smaps").expect("the server runs");
+        let read_proc =
+            |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", self.pid()));
+        let maps = read_proc("smaps").expect("the server is running");
         let hex = |text: &str| u64::from_str_radix(text.trim_start_matches("0x"), 16).ok();
         let mut stacks: Vec<(u64, u64, u64)> = Vec::new();
         for line in maps.lines() {
@@ -139,125 +142,130 @@ impl Server {
         let pointers = threads.filter_map(|thread| {
             let path = thread.ok()?.path().join("syscall");
             let text = std::fs::read_to_string(path).ok()?;
-            // `running`, or the call, six arguments, the stack pointer and the program counter.
+            // The file contains either `running`, or the syscall number, six arguments, the stack
+            // pointer and the program counter.
             hex(text.split_ascii_whitespace().nth(7)?)
         });
-        let of_pointer = |at: u64| stacks.iter().find(|(from, to, _)| (*from..*to).contains(&at));
-        pointers.filter_map(|at| of_pointer(at).map(|(_, _, size)| *size)).max().unwrap_or(0)
+        let mapping_at = |at: u64| stacks.iter().find(|(from, to, _)| (*from..*to).contains(&at));
+        pointers.filter_map(|at| mapping_at(at).map(|(_, _, size)| *size)).max().unwrap_or(0)
     }
 
-    /// A line of `/proc/<pid>/status`, such as `VmRSS:`.
+    /// Reads a value such as `VmRSS:` from `/proc/<pid>/status`.
     pub fn memory_kib(&self, key: &str) -> u64 {
         let path = format!("/proc/{}/status", self.pid());
-        let status = std::fs::read_to_string(path).expect("the server runs");
+        let status = std::fs::read_to_string(path).expect("the server is running");
         let line = status.lines().find_map(|l| l.strip_prefix(key)).expect("a line");
         line.trim().trim_end_matches(" kB").trim().parse().expect("a number")
     }
 }
 
-/// What a piece of work cost the server.
+/// The CPU time and memory that the server used during a measurement.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
     pub cpu_us: u64,
-    /// By how much the peak of the resident memory was above what it was before.
+    /// The peak RSS minus the RSS at the start.
     pub peak_kib: u64,
 }
 
 impl Cost {
-    /// Fails when the cost is far above its bar, which is meant for a release build on a fast and
-    /// idle machine: ten times the bar, and six times that for a debug build. What this is to find
-    /// grows with the square of the input and is far above that too.
+    /// Asserts that the cost is not far above the budget.
+    ///
+    /// Budgets assume a release build on a fast, idle machine, so this allows 10 times the CPU time
+    /// (60 times in a debug build) and 3 times the memory. That is still tight enough to catch
+    /// quadratic behaviour.
     pub fn assert_below(self, what: &str, cpu_ms: u64, peak_mib: u64) {
-        let debug = crate::program().components().any(|c| c.as_os_str() == "debug");
+        let debug = crate::binary().components().any(|c| c.as_os_str() == "debug");
         let slack = if debug { 60 } else { 10 };
-        println!("{what}: {} us CPU, {} KiB more at its peak", self.cpu_us, self.peak_kib);
-        assert!(self.cpu_us <= slack * cpu_ms * 1000, "{what}: {self:?}, the bar is {cpu_ms} ms");
+        println!("{what}: {} us CPU, peak memory +{} KiB", self.cpu_us, self.peak_kib);
+        assert!(
+            self.cpu_us <= slack * cpu_ms * 1000,
+            "{what}: {self:?}, the budget is {cpu_ms} ms"
+        );
         let peak_kib = peak_mib * 1024 * 3;
-        assert!(self.peak_kib <= peak_kib, "{what}: {self:?}, the bar is {peak_mib} MiB");
+        assert!(self.peak_kib <= peak_kib, "{what}: {self:?}, the budget is {peak_mib} MiB");
     }
 
-    /// Fails when more memory was taken, in any build.
+    /// Asserts that memory grew by at most `peak_mib`, regardless of the build profile.
     pub fn assert_peak(self, what: &str, peak_mib: u64) {
-        println!("{what}: {} KiB more at its peak", self.peak_kib);
-        assert!(self.peak_kib <= peak_mib * 1024, "{what}: {self:?}, the bar is {peak_mib} MiB");
+        println!("{what}: peak memory +{} KiB", self.peak_kib);
+        assert!(self.peak_kib <= peak_mib * 1024, "{what}: {self:?}, the budget is {peak_mib} MiB");
     }
 }
 
-impl Raw {
-    /// Writes, and does not mind when the server has stopped reading.
+impl RawConnection {
+    /// Writes `bytes` and ignores errors, since the server may have stopped reading.
     pub fn write(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes).and_then(|()| self.stream.flush());
     }
 
-    /// Like [`Raw::write`], but says whether everything was taken.
+    /// Like [`Self::write`], but returns whether the write succeeded.
     pub fn try_write(&mut self, bytes: &[u8]) -> bool {
         self.stream.write_all(bytes).and_then(|()| self.stream.flush()).is_ok()
     }
 
-    /// How long a read waits.
-    pub fn patience(&mut self, patience: Duration) {
-        self.stream.sock.set_read_timeout(Some(patience)).expect("set a timeout");
+    pub fn set_read_timeout(&mut self, timeout: Duration) {
+        self.stream.sock.set_read_timeout(Some(timeout)).expect("set a timeout");
     }
 
-    /// Reads more; false at the end of the connection. What the server has said is read even when
-    /// it no longer takes what we say.
-    fn more(&mut self) -> bool {
+    /// Reads more bytes into the buffer. Returns false once the connection is closed. This never
+    /// writes, so it works even after the server has stopped reading.
+    fn fill_buffer(&mut self) -> bool {
         let mut buffer = [0; 16 << 10];
         loop {
             match self.stream.conn.reader().read(&mut buffer) {
                 Ok(0) => return false,
                 Ok(n) => {
-                    self.left.extend_from_slice(&buffer[..n]);
+                    self.unread.extend_from_slice(&buffer[..n]);
                     return true;
                 }
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {}
-                // An end without a close_notify.
+                // The server closed the connection without a close_notify.
                 Err(_) => return false,
             }
             match self.stream.conn.read_tls(&mut self.stream.sock) {
                 Ok(_) if self.stream.conn.process_new_packets().is_ok() => {}
                 Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                    panic!("the server neither answers nor closes")
+                    panic!("the server neither responded nor closed the connection")
                 }
-                // A reset is an end.
+                // Treat a reset like a close.
                 Ok(_) | Err(_) => return false,
             }
         }
     }
 
-    /// Everything until the server closes.
-    pub fn rest(&mut self) -> Vec<u8> {
-        while self.more() {}
-        std::mem::take(&mut self.left)
+    /// Reads until the server closes the connection.
+    pub fn read_to_end(&mut self) -> Vec<u8> {
+        while self.fill_buffer() {}
+        std::mem::take(&mut self.unread)
     }
 
-    /// At least `n` bytes, or `None` when the connection ends before.
-    pub fn take(&mut self, n: usize) -> Option<Vec<u8>> {
-        while self.left.len() < n {
-            if !self.more() {
+    /// Reads exactly `n` bytes. Returns `None` if the connection closes first.
+    pub fn read_exact(&mut self, n: usize) -> Option<Vec<u8>> {
+        while self.unread.len() < n {
+            if !self.fill_buffer() {
                 return None;
             }
         }
-        let rest = self.left.split_off(n);
-        Some(std::mem::replace(&mut self.left, rest))
+        let rest = self.unread.split_off(n);
+        Some(std::mem::replace(&mut self.unread, rest))
     }
 
-    /// One HTTP/1 answer.
-    pub fn answer(&mut self) -> Answer {
-        self.try_answer().unwrap_or_else(|| panic!("no answer: {:?}", self.left))
+    /// Reads one HTTP/1 response.
+    pub fn read_response(&mut self) -> Response {
+        self.try_read_response().unwrap_or_else(|| panic!("no response: {:?}", self.unread))
     }
 
-    /// One HTTP/1 answer, or `None` when the connection ends before it has begun.
-    pub fn try_answer(&mut self) -> Option<Answer> {
+    /// Reads one HTTP/1 response. Returns `None` if the connection closes first.
+    pub fn try_read_response(&mut self) -> Option<Response> {
         let end = loop {
-            if let Some(at) = self.left.windows(4).position(|w| w == b"\r\n\r\n") {
+            if let Some(at) = self.unread.windows(4).position(|w| w == b"\r\n\r\n") {
                 break at;
             }
-            if !self.more() {
+            if !self.fill_buffer() {
                 return None;
             }
         };
-        let head = self.take(end + 4)?;
+        let head = self.read_exact(end + 4)?;
         let head = String::from_utf8_lossy(&head).into_owned();
         let mut lines = head.lines();
         let code = lines.next()?.split(' ').nth(1)?.parse().ok()?;
@@ -265,26 +273,26 @@ impl Raw {
             .filter_map(|l| l.split_once(':'))
             .map(|(k, v)| (k.to_ascii_lowercase(), v.trim().to_owned()))
             .collect();
-        let mut answer = Answer { code, headers, body: Vec::new() };
-        let length = answer.header("content-length").and_then(|l| l.parse().ok());
-        answer.body = match length {
-            Some(length) => self.take(length)?,
-            None if answer.header("transfer-encoding").is_some() => self.chunks()?,
-            None => self.rest(),
+        let mut response = Response { code, headers, body: Vec::new() };
+        let length = response.header("content-length").and_then(|l| l.parse().ok());
+        response.body = match length {
+            Some(length) => self.read_exact(length)?,
+            None if response.header("transfer-encoding").is_some() => self.read_chunked_body()?,
+            None => self.read_to_end(),
         };
-        Some(answer)
+        Some(response)
     }
 
-    fn chunks(&mut self) -> Option<Vec<u8>> {
+    fn read_chunked_body(&mut self) -> Option<Vec<u8>> {
         let mut body = Vec::new();
         loop {
             let mut line = String::new();
             while !line.ends_with("\r\n") {
-                line.push(char::from(self.take(1)?[0]));
+                line.push(char::from(self.read_exact(1)?[0]));
             }
             let size = usize::from_str_radix(line.trim(), 16).ok()?;
-            body.extend_from_slice(&self.take(size)?);
-            self.take(2)?;
+            body.extend_from_slice(&self.read_exact(size)?);
+            self.read_exact(2)?;
             if size == 0 {
                 return Some(body);
             }
@@ -292,7 +300,7 @@ impl Raw {
     }
 }
 
-/// The servers under test make their own certificates; which one answers is known by its port.
+/// Accepts any certificate, because the servers under test generate their own.
 #[derive(Debug)]
 struct AnyCertificate;
 

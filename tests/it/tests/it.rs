@@ -1,4 +1,5 @@
-//! The one integration test binary: the real program, driven by kubectl and by plain requests.
+//! The integration tests. They run the real binary and drive it with kubectl and plain HTTP
+//! requests.
 
 mod it {
     mod audit;
@@ -28,9 +29,9 @@ mod it {
     mod paths;
     mod postgres;
     mod real;
-    mod refused_starts;
     mod roll;
     mod shared_file;
+    mod startup_errors;
     mod store;
     mod transcript;
     mod unknown;

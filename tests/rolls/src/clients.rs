@@ -1,4 +1,4 @@
-//! The load clients: processes that speak the protocol of [`crate::records`].
+//! Runs the load clients, which are child processes that print [`crate::records`].
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,32 +14,32 @@ use tokio::time::timeout;
 
 use crate::records::Record;
 
-/// How long a client may take to sync its informers, to stop, and to end.
-const PATIENCE: Duration = Duration::from_secs(400);
-/// How long events may be under way after the last write.
-const SETTLE: Duration = Duration::from_secs(3);
+/// How long a client may take to sync its informers, to stop or to exit.
+const TIMEOUT: Duration = Duration::from_secs(400);
+/// How long to wait for watch events after the last write.
+const SETTLE_DELAY: Duration = Duration::from_secs(3);
 
-/// A way to the slots: the front itself, or Caddy before it.
+/// An endpoint that clients connect to: either the front, or Caddy proxying to it.
 #[derive(Clone)]
 pub struct Route {
-    /// Appended to the names of its clients.
+    /// The suffix for the names of this route's clients.
     pub suffix: &'static str,
     pub address: SocketAddr,
     pub kubeconfig: PathBuf,
 }
 
-/// What all clients together do.
-pub struct Share<'a> {
+/// The total load, which is divided among the clients.
+pub struct Workload<'a> {
     pub routes: &'a [Route],
     pub workspaces: &'a [String],
     pub n_namespaces: u32,
     pub n_informers: u32,
-    /// Requests a second.
+    /// Requests per second.
     pub rate: u32,
 }
 
-/// What each client has reported.
-pub type Told = Vec<(String, Vec<Record>)>;
+/// The name and records of each client.
+pub type ClientReports = Vec<(String, Vec<Record>)>;
 
 pub struct Clients(Vec<Client>);
 
@@ -48,7 +48,7 @@ struct Client {
     child: Child,
     stdin: ChildStdin,
     state: watch::Receiver<State>,
-    read: JoinHandle<Result<Vec<Record>>>,
+    reader: JoinHandle<Result<Vec<Record>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd)]
@@ -60,78 +60,81 @@ enum State {
 }
 
 impl Clients {
-    /// Starts four clients on each route, waits until their informers have synced, and lets the load begin.
-    pub async fn start(share: &Share<'_>) -> Result<Self> {
+    /// Starts four clients per route, waits for their informers to sync and starts the load.
+    pub async fn start(workload: &Workload<'_>) -> Result<Self> {
         let go = tool("rollclient")?;
-        let own = std::env::current_exe()?;
+        let this_binary = std::env::current_exe()?;
         let kinds = [
             ("client-go HTTP/2", "go2", &go, false),
             ("client-go HTTP/1.1", "go1", &go, true),
-            ("kube HTTP/2", "kube2", &own, false),
-            ("kube HTTP/1.1", "kube1", &own, true),
+            ("kube HTTP/2", "kube2", &this_binary, false),
+            ("kube HTTP/1.1", "kube1", &this_binary, true),
         ];
-        let n = (kinds.len() * share.routes.len()) as u32;
-        let kinds = share.routes.iter().flat_map(|route| kinds.map(|kind| (route, kind)));
+        let n = (kinds.len() * workload.routes.len()) as u32;
+        let kinds = workload.routes.iter().flat_map(|route| kinds.map(|kind| (route, kind)));
         let mut all = Vec::new();
-        for (at, (route, (told_as, name, program, http1))) in (0..).zip(kinds) {
-            // What does not divide goes to the first.
-            let part = |whole: u32| whole / n + u32::from(at < whole % n);
-            let before = |whole: u32| (0..at).map(|at| whole / n + u32::from(at < whole % n)).sum();
-            let first: u32 = before(share.n_informers);
-            let mut command = Command::new(program);
-            if program == &own {
+        for (index, (route, (label, name, binary, http1))) in (0..).zip(kinds) {
+            // The first clients take the remainder.
+            let part = |total: u32| total / n + u32::from(index < total % n);
+            let before =
+                |total: u32| (0..index).map(|index| total / n + u32::from(index < total % n)).sum();
+            let first: u32 = before(workload.n_informers);
+            let mut command = Command::new(binary);
+            if binary == &this_binary {
                 command.arg("client");
             }
             command
                 .arg("--kubeconfig")
                 .arg(&route.kubeconfig)
-                .args(["--workspaces", &share.workspaces.join(",")])
-                .args(["--namespaces", &share.n_namespaces.to_string()])
-                .args(["--informers", &part(share.n_informers).to_string()])
+                .args(["--workspaces", &workload.workspaces.join(",")])
+                .args(["--namespaces", &workload.n_namespaces.to_string()])
+                .args(["--informers", &part(workload.n_informers).to_string()])
                 .args(["--first", &first.to_string()])
-                .args(["--rate", &part(share.rate).to_string()])
+                .args(["--rate", &part(workload.rate).to_string()])
                 .args(["--name", &format!("{name}{}", route.suffix)]);
             if http1 {
                 command.arg("--http1");
             }
-            all.push(Client::start(format!("{told_as}{}", route.suffix), command)?);
+            all.push(Client::start(format!("{label}{}", route.suffix), command)?);
         }
         let mut clients = Self(all);
-        clients.reach(State::Ready).await?;
-        clients.say("go").await?;
+        clients.wait_for_state(State::Ready).await?;
+        clients.broadcast("go").await?;
         Ok(clients)
     }
 
-    /// Ends the load, lets events arrive, and takes what was told.
-    pub async fn end(mut self) -> Result<Told> {
-        self.say("stop").await?;
-        self.reach(State::Stopped).await?;
-        tokio::time::sleep(SETTLE).await;
-        self.say("end").await?;
-        let mut told = Told::new();
+    /// Stops the load, waits for outstanding events and collects the records.
+    pub async fn finish(mut self) -> Result<ClientReports> {
+        self.broadcast("stop").await?;
+        self.wait_for_state(State::Stopped).await?;
+        tokio::time::sleep(SETTLE_DELAY).await;
+        self.broadcast("end").await?;
+        let mut reports = ClientReports::new();
         for client in self.0 {
             let records =
-                timeout(PATIENCE, client.read).await.context("a client does not end")??;
-            told.push((client.name.clone(), records.context(client.name)?));
+                timeout(TIMEOUT, client.reader).await.context("a client did not exit")??;
+            reports.push((client.name.clone(), records.context(client.name)?));
         }
-        Ok(told)
+        Ok(reports)
     }
 
-    async fn say(&mut self, command: &str) -> Result<()> {
+    async fn broadcast(&mut self, command: &str) -> Result<()> {
         for client in &mut self.0 {
-            let said = client.stdin.write_all(format!("{command}\n").as_bytes()).await;
-            said.with_context(|| format!("{}: {command}", client.name))?;
+            let sent = client.stdin.write_all(format!("{command}\n").as_bytes()).await;
+            sent.with_context(|| format!("{}: {command}", client.name))?;
         }
         Ok(())
     }
 
-    async fn reach(&mut self, state: State) -> Result<()> {
+    async fn wait_for_state(&mut self, state: State) -> Result<()> {
         for client in &mut self.0 {
-            let reached = timeout(PATIENCE, client.state.wait_for(|is| *is >= state)).await;
-            let reached = reached.with_context(|| format!("{} does not go on", client.name))?;
+            let reached =
+                timeout(TIMEOUT, client.state.wait_for(|current| *current >= state)).await;
+            let reached =
+                reached.with_context(|| format!("timed out waiting for {}", client.name))?;
             if reached.is_err() {
                 let status = client.child.wait().await?;
-                bail!("{} has ended with {status}", client.name);
+                bail!("{} exited with {status}", client.name);
             }
         }
         Ok(())
@@ -142,31 +145,32 @@ impl Client {
     fn start(name: String, mut command: Command) -> Result<Self> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().with_context(|| format!("run {command:?}"))?;
-        let stdin = child.stdin.take().context("its stdin")?;
-        let mut lines = BufReader::new(child.stdout.take().context("its stdout")?).lines();
-        let (tell, state) = watch::channel(State::Starting);
-        let read = tokio::spawn(async move {
+        let stdin = child.stdin.take().context("stdin is not piped")?;
+        let mut lines = BufReader::new(child.stdout.take().context("stdout is not piped")?).lines();
+        let (state_tx, state) = watch::channel(State::Starting);
+        let reader = tokio::spawn(async move {
             let mut records = Vec::new();
             while let Some(line) = lines.next_line().await? {
                 let record = serde_json::from_str(&line).with_context(|| line.clone())?;
                 match record {
-                    Record::Ready => drop(tell.send_replace(State::Ready)),
-                    Record::Stopped => drop(tell.send_replace(State::Stopped)),
-                    Record::Ended => drop(tell.send_replace(State::Ended)),
+                    Record::Ready => drop(state_tx.send_replace(State::Ready)),
+                    Record::Stopped => drop(state_tx.send_replace(State::Stopped)),
+                    Record::Ended => drop(state_tx.send_replace(State::Ended)),
                     record => records.push(record),
                 }
             }
-            if *tell.borrow() != State::Ended {
-                bail!("it has ended too soon");
+            if *state_tx.borrow() != State::Ended {
+                bail!("the client exited early");
             }
             Ok(records)
         });
-        Ok(Self { name, child, stdin, state, read })
+        Ok(Self { name, child, stdin, state, reader })
     }
 }
 
-/// A program of `make tools`.
+/// Returns the path of a binary built by `make tools`.
 pub fn tool(name: &str) -> Result<PathBuf> {
-    let folder = std::env::var_os("TOOLS").context("TOOLS names the folder of `make tools`")?;
-    Ok(Path::new(&folder).join(name))
+    let dir = std::env::var_os("TOOLS")
+        .context("TOOLS must be set to the output directory of `make tools`")?;
+    Ok(Path::new(&dir).join(name))
 }

@@ -1,27 +1,29 @@
-//! `rolls`: swaps the slots behind a front while clients work, and counts what they notice.
+//! Replaces the slots behind a front under load, and counts the disruptions that clients see.
 //!
 //! Four clients (client-go and kube, each over HTTP/1.1 and HTTP/2) write, read and watch through
-//! `ferroplane front` with the default kubeconfig. Every write of an object counts up in it, and
-//! every informer holds what it sees against that; at the end the number of its events is held
-//! against the number of writes. A program prints a table and one line of JSON, and ends with 1 if
-//! a request failed, an informer listed again, or an event was missed or repeated.
-//! Plain HTTP clients of five libraries, and readiness polls, run beside them ([`writers`]).
+//! `ferroplane front` with the default kubeconfig. Plain HTTP writers in five libraries and
+//! readiness polls run alongside them; see [`writers`].
 //!
-//! The environment names the programs: `FERROPLANE`, `TOOLS` (the folder of `make tools`) and, for
-//! slots of Go kcp, `KCP_BIN`.
+//! Every write increments a counter in the object, which lets informers detect missed and repeated
+//! events. At the end, each informer's event count is also compared with the number of writes. A
+//! run prints a table and a line of JSON. It exits with 1 if a request failed, an informer
+//! relisted, or an event was missed or repeated.
+//!
+//! Binaries are located through the environment variables `FERROPLANE`, `TOOLS` (the output
+//! directory of `make tools`) and, for Go kcp slots, `KCP_BIN`.
 
+mod client_factory;
 mod clients;
-mod connect;
-mod content;
+mod collections;
+mod deployment;
 mod figures;
 mod kill;
 mod kubeconfig;
 mod pauses;
-mod places;
 mod prober;
 mod records;
 mod roll;
-mod site;
+mod setup;
 mod watch_gaps;
 mod worker;
 mod writers;
@@ -31,69 +33,69 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, ValueEnum};
-use fp_front::Kind;
+use fp_front::ServerKind;
 
-use crate::figures::{Figures, table};
-use crate::site::Programs;
+use crate::deployment::DeploymentConfig;
+use crate::figures::{RunStats, table};
 
 #[derive(Parser)]
 enum Command {
     /// Swaps slots under load
     Roll {
         #[command(flatten)]
-        load: roll::Load,
+        load: roll::LoadArgs,
         #[arg(long, default_value_t = 20)]
         rolls: usize,
-        /// What runs in the slots; given twice, both runs stand side by side
-        #[arg(long, value_enum, default_values_t = [Slots::Ferroplane])]
-        kind: Vec<Slots>,
+        /// The server to run in the slots; repeat the flag to compare runs side by side
+        #[arg(long, value_enum, default_values_t = [KindArg::Ferroplane])]
+        kind: Vec<KindArg>,
         #[command(flatten)]
-        site: SiteArgs,
+        site: DeploymentArgs,
     },
-    /// Goes from Go kcp to Ferroplane and back under load
+    /// Migrates from Go kcp to Ferroplane and back under load
     Migrate {
         #[command(flatten)]
-        load: roll::Load,
+        load: roll::LoadArgs,
         #[command(flatten)]
-        site: SiteArgs,
+        site: DeploymentArgs,
     },
-    /// Kills the live slot beside a warm standby, over and over
+    /// Repeatedly kills the live slot while a standby is running
     Kill {
         #[arg(long, default_value_t = 50)]
         times: u32,
-        /// Watches that are open through the front
+        /// The number of watches to keep open through the front
         #[arg(long, default_value_t = 20)]
         watches: u32,
         #[command(flatten)]
-        site: SiteArgs,
+        site: DeploymentArgs,
     },
-    /// One of the clients: what the others start
+    /// Runs one load client; used internally by the other commands
     #[command(hide = true)]
-    Client(worker::Job),
+    Client(worker::ClientArgs),
 }
 
 #[derive(Args)]
-struct SiteArgs {
-    /// The store, as `--etcd-servers` has it; a SQLite file in the folder if not given
+struct DeploymentArgs {
+    /// The store URL, as in `--etcd-servers`; defaults to a SQLite file in the run's directory
     #[arg(long)]
     store: Option<String>,
-    /// Keeps logs and state here; a temporary folder if not given
+    /// The directory for logs and state; defaults to a temporary directory
     #[arg(long)]
     folder: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Slots {
+enum KindArg {
     Ferroplane,
     Kcp,
 }
 
 fn main() -> ExitCode {
     let command = Command::parse();
-    let ran = tokio::runtime::Runtime::new()
+    let result = tokio::runtime::Runtime::new()
         .context("start the runtime")
         .and_then(|runtime| runtime.block_on(run(command)));
-    match ran {
+    match result {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -103,36 +105,34 @@ fn main() -> ExitCode {
     }
 }
 
-/// Whether all is well.
+/// Runs a command and returns whether it passed.
 async fn run(command: Command) -> Result<bool> {
     match command {
-        Command::Client(job) => worker::work(job).await.map(|()| true),
+        Command::Client(job) => worker::run(job).await.map(|()| true),
         Command::Roll { load, rolls, kind, site } => {
             let mut runs = Vec::new();
             for (n, slots) in kind.into_iter().enumerate() {
-                let (told_as, kind) = match slots {
-                    Slots::Ferroplane => ("ferroplane", Kind::Ferroplane),
-                    Slots::Kcp => ("kcp", Kind::Kcp),
+                let (label, kind) = match slots {
+                    KindArg::Ferroplane => ("ferroplane", ServerKind::Ferroplane),
+                    KindArg::Kcp => ("kcp", ServerKind::Kcp),
                 };
-                let folder = site.folder(n)?;
+                let folder = site.run_dir(n)?;
                 let kinds = vec![kind; rolls + 1];
-                runs.push(
-                    roll::run(told_as, folder.path(), site.programs()?, &kinds, &load).await?,
-                );
+                runs.push(roll::run(label, folder.path(), site.config()?, &kinds, &load).await?);
             }
-            tell(&runs)
+            print_results(&runs)
         }
         Command::Migrate { load, site } => {
-            let kinds = [Kind::Kcp, Kind::Ferroplane, Kind::Kcp];
-            let folder = site.folder(0)?;
-            let programs = site.programs()?;
-            let told_as = "kcp, ferroplane, kcp";
-            tell(&[roll::run(told_as, folder.path(), programs, &kinds, &load).await?])
+            let kinds = [ServerKind::Kcp, ServerKind::Ferroplane, ServerKind::Kcp];
+            let folder = site.run_dir(0)?;
+            let config = site.config()?;
+            let label = "kcp, ferroplane, kcp";
+            print_results(&[roll::run(label, folder.path(), config, &kinds, &load).await?])
         }
         Command::Kill { times, watches, site } => {
-            let folder = site.folder(0)?;
-            let programs = Programs { standby: true, ..site.programs()? };
-            let kills = kill::run(folder.path(), programs, times, watches).await?;
+            let folder = site.run_dir(0)?;
+            let config = DeploymentConfig { standby: true, ..site.config()? };
+            let kills = kill::run(folder.path(), config, times, watches).await?;
             print!("{}", kills.table());
             println!("{}", serde_json::to_string(&kills)?);
             Ok(kills.is_clean())
@@ -140,7 +140,7 @@ async fn run(command: Command) -> Result<bool> {
     }
 }
 
-fn tell(runs: &[Figures]) -> Result<bool> {
+fn print_results(runs: &[RunStats]) -> Result<bool> {
     print!("{}", table(runs));
     for run in runs {
         for (reason, n) in &run.failed_by {
@@ -149,46 +149,47 @@ fn tell(runs: &[Figures]) -> Result<bool> {
         for (when, n) in &run.failed_when {
             println!("{}: {n} failed {when}", run.slots);
         }
-        run.faults.iter().for_each(|fault| println!("{}: {fault}", run.slots));
+        run.faults.iter().for_each(|failure| println!("{}: {failure}", run.slots));
     }
     for run in runs {
         println!("{}", serde_json::to_string(run)?);
     }
-    Ok(runs.iter().all(Figures::is_clean))
+    Ok(runs.iter().all(RunStats::is_clean))
 }
 
-/// A folder of a run, which may go with it.
-enum Folder {
-    Kept(PathBuf),
+/// The directory for a run's logs and state.
+enum RunDir {
+    Persistent(PathBuf),
     Temporary(tempfile::TempDir),
 }
 
-impl Folder {
+impl RunDir {
     fn path(&self) -> &std::path::Path {
         match self {
-            Self::Kept(path) => path,
+            Self::Persistent(path) => path,
             Self::Temporary(dir) => dir.path(),
         }
     }
 }
 
-impl SiteArgs {
-    fn programs(&self) -> Result<Programs> {
-        let named = |name: &str| std::env::var_os(name).map(PathBuf::from);
-        Ok(Programs {
-            ferroplane: named("FERROPLANE").context("FERROPLANE names the program")?,
-            kcp: named("KCP_BIN"),
+impl DeploymentArgs {
+    fn config(&self) -> Result<DeploymentConfig> {
+        let path_from_env = |name: &str| std::env::var_os(name).map(PathBuf::from);
+        Ok(DeploymentConfig {
+            ferroplane: path_from_env("FERROPLANE")
+                .context("FERROPLANE must be set to the binary under test")?,
+            kcp: path_from_env("KCP_BIN"),
             store: self.store.clone(),
             standby: false,
         })
     }
 
-    fn folder(&self, run: usize) -> Result<Folder> {
+    fn run_dir(&self, run: usize) -> Result<RunDir> {
         let Some(folder) = &self.folder else {
-            return Ok(Folder::Temporary(tempfile::tempdir()?));
+            return Ok(RunDir::Temporary(tempfile::tempdir()?));
         };
         let folder = folder.join(run.to_string());
         std::fs::create_dir_all(&folder)?;
-        Ok(Folder::Kept(folder))
+        Ok(RunDir::Persistent(folder))
     }
 }

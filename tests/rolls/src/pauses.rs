@@ -1,5 +1,5 @@
-//! How late this program itself is woken: on a busy machine, or one that is suspended, what clients
-//! waited for is not the server's doing.
+//! Measures this process's own scheduling delays. On a busy or suspended machine, they explain
+//! latency that the server didn't cause.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 
 const SLEEP: Duration = Duration::from_millis(10);
 
-/// Watches until the value is dropped.
-pub struct Pauses(Arc<AtomicU64>);
+/// Measures delays on a background thread until it is dropped.
+pub struct PauseMonitor(Arc<AtomicU64>);
 
-impl Pauses {
+impl PauseMonitor {
     pub fn start() -> Self {
-        let most = Arc::new(AtomicU64::new(0));
-        let seen = Arc::downgrade(&most);
+        let longest = Arc::new(AtomicU64::new(0));
+        let weak = Arc::downgrade(&longest);
         std::thread::spawn(move || {
             let mut before = Instant::now();
-            while let Some(most) = seen.upgrade() {
+            while let Some(longest) = weak.upgrade() {
                 std::thread::sleep(SLEEP);
                 let late = before.elapsed().saturating_sub(SLEEP);
-                most.fetch_max(
+                longest.fetch_max(
                     u64::try_from(late.as_micros()).unwrap_or(u64::MAX),
                     Ordering::Relaxed,
                 );
                 before = Instant::now();
             }
         });
-        Self(most)
+        Self(longest)
     }
 
-    /// The longest time so far that this program was woken late.
-    pub fn most(&self) -> Duration {
+    /// Returns the longest delay so far.
+    pub fn longest(&self) -> Duration {
         Duration::from_micros(self.0.load(Ordering::Relaxed))
     }
 }

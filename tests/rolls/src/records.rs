@@ -1,26 +1,29 @@
-//! What the load clients tell: one JSON line each. `tests/tools/rollclient` writes the same lines.
+//! The records that load clients print, one JSON object per line. `tests/tools/rollclient` uses the
+//! same format.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-/// One line. `at` is a point in time, microseconds since the Unix epoch; `us` a time that something
-/// took. What is zero or empty is left out.
+/// One line of a client's output.
+///
+/// `at` is a timestamp in microseconds since the Unix epoch, `us` is a duration in microseconds,
+/// and `place` names a collection. Zero and empty fields may be omitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "t", rename_all = "lowercase")]
 pub enum Record {
     /// The informers have synced.
     Ready,
-    /// Nothing is written any more.
+    /// The client has stopped writing.
     Stopped,
     /// The last line.
     Ended,
-    /// A request was not sent in time: too many had no answer yet.
+    /// A request was skipped because too many were in flight.
     Late {
         at: i64,
     },
     Request(Request),
-    /// An informer was without a watch from `at` on.
+    /// An informer had no open watch for a period starting at `at`.
     Gap {
         at: i64,
         #[serde(default)]
@@ -30,11 +33,11 @@ pub enum Record {
     },
     /// An informer listed again after it had synced.
     Relist(Notice),
-    /// An event that an informer should have had.
+    /// An informer missed an event.
     Missed(Notice),
-    /// An event that an informer had twice, or in the wrong order.
+    /// An informer received an event twice or out of order.
     Repeated(Notice),
-    /// All events of an informer, told at the end.
+    /// An informer's total number of events, reported at the end.
     Saw {
         #[serde(default)]
         informer: u32,
@@ -42,7 +45,7 @@ pub enum Record {
         #[serde(default)]
         n: u64,
     },
-    /// Acknowledged writes of a client in a place, told at the end.
+    /// A client's total number of acknowledged writes to a collection, reported at the end.
     Wrote {
         place: String,
         #[serde(default)]
@@ -50,7 +53,7 @@ pub enum Record {
     },
 }
 
-/// A request as a program sees it, whatever its library did for it.
+/// The outcome of a request as the application sees it, after any retries by its library.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Request {
@@ -58,15 +61,15 @@ pub struct Request {
     pub us: i64,
     pub verb: String,
     pub place: String,
-    /// Why it failed; empty if it did not.
+    /// The error message, or empty on success.
     pub error: String,
-    /// A write that failed and may have been done.
+    /// Whether this is a failed write that may still have been committed.
     pub unsure: bool,
-    /// How often the library sent it again.
+    /// The number of retries by the library.
     pub retries: u32,
 }
 
-/// What an informer noticed, and where.
+/// A problem that an informer detected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Notice {
@@ -76,7 +79,8 @@ pub struct Notice {
     pub what: String,
 }
 
-/// Now, in microseconds since the Unix epoch: clients in other processes read the same clock.
+/// Returns the time in microseconds since the Unix epoch. Wall-clock time is comparable across
+/// client processes.
 pub fn now() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_micros()).unwrap_or(i64::MAX)

@@ -1,4 +1,4 @@
-//! Swaps of the live slot under load.
+//! Runs a series of rolls under load.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -7,30 +7,30 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use fp_front::control::Client as Control;
-use fp_front::{Kind, SlotName};
+use fp_front::{ServerKind, SlotName};
 use tokio::sync::watch;
 
-use crate::clients::{Clients, Route, Share};
-use crate::connect::Connect;
-use crate::content;
-use crate::figures::{Figures, Swap, figures};
+use crate::client_factory::ClientFactory;
+use crate::clients::{Clients, Route, Workload};
+use crate::deployment::{Deployment, DeploymentConfig, POLL_INTERVAL};
+use crate::figures::{RunStats, Swap, compute_stats};
 use crate::kubeconfig;
-use crate::pauses::Pauses;
+use crate::pauses::PauseMonitor;
 use crate::prober::Prober;
 use crate::records::now;
-use crate::site::{POLL, Programs, Site};
+use crate::setup;
 use crate::writers::Writers;
 
-/// How long an old slot may keep connections until the swap counts as over; it ends in the
-/// background.
-const LEAVE_WAIT: Duration = Duration::from_secs(30);
-/// How long controllers are probed after everybody has left the old slot.
+/// How long to wait for clients to disconnect from the old slot. After that the swap counts as
+/// finished, and the slot exits in the background.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to keep probing the controllers after the old slot has drained.
 const PROBE_AFTER: Duration = Duration::from_secs(1);
 
-/// The load.
+/// The flags that configure the load.
 #[derive(Args, Clone, Debug)]
-pub struct Load {
-    /// Requests a second, half of them writes
+pub struct LoadArgs {
+    /// Requests per second, half of which are writes
     #[arg(long, default_value_t = 200)]
     pub rate: u32,
     #[arg(long, default_value_t = 500)]
@@ -40,10 +40,10 @@ pub struct Load {
     /// Namespaces in each workspace
     #[arg(long, default_value_t = 5)]
     pub namespaces: u32,
-    /// Steady load before the first swap and after each
+    /// Seconds of steady load before the first swap and after each swap
     #[arg(long, default_value_t = 5)]
     pub secs_between: u64,
-    /// A workspace is made this often while slots are swapped, to see the controllers pause
+    /// Milliseconds between the probe workspaces that measure controller pauses during a swap
     #[arg(long, default_value_t = 50)]
     pub probe_ms: u64,
     /// Runs every client a second time, through Caddy with deploy/caddy/front.Caddyfile
@@ -51,112 +51,118 @@ pub struct Load {
     pub caddy: bool,
 }
 
-/// Starts a slot of the first kind and swaps it for one of each other kind in turn.
+/// Starts a slot of the first kind, then rolls to each remaining kind in turn.
 pub async fn run(
-    told_as: &str,
-    folder: &Path,
-    programs: Programs,
-    kinds: &[Kind],
-    load: &Load,
-) -> Result<Figures> {
+    label: &str,
+    dir: &Path,
+    config: DeploymentConfig,
+    kinds: &[ServerKind],
+    load: &LoadArgs,
+) -> Result<RunStats> {
     let (first, others) = kinds.split_first().context("no slot to start")?;
-    let mut site = Site::start(folder, programs).await?;
-    site.roll(*first, &watch::Sender::default()).await.context("start the first slot")?;
+    let mut deployment = Deployment::start(dir, config).await?;
+    deployment.roll(*first, &watch::Sender::default()).await.context("start the first slot")?;
     let mut routes = Vec::new();
-    let caddy = if load.caddy { Some(("-caddy", site.start_caddy().await?)) } else { None };
-    for (suffix, address) in [("", site.address)].into_iter().chain(caddy) {
-        let kubeconfig = kubeconfig::copy(&site.kubeconfig(), address, kinds.contains(&Kind::Kcp))?;
+    let caddy = if load.caddy { Some(("-caddy", deployment.start_caddy().await?)) } else { None };
+    for (suffix, address) in [("", deployment.address)].into_iter().chain(caddy) {
+        let kubeconfig =
+            kubeconfig::copy(&deployment.kubeconfig(), address, kinds.contains(&ServerKind::Kcp))?;
         routes.push(Route { suffix, address, kubeconfig });
     }
-    let connect = Connect::new(&routes[0].kubeconfig, false).await?;
-    let workspaces = content::make(&connect, load.workspaces, load.namespaces).await?;
-    let probes = content::make_workspace(&connect, "probes").await?;
+    let factory = ClientFactory::new(&routes[0].kubeconfig, false).await?;
+    let workspaces = setup::create_workspaces(&factory, load.workspaces, load.namespaces).await?;
+    let probes = setup::create_workspace(&factory, "probes").await?;
 
-    let share = Share {
+    let workload = Workload {
         routes: &routes,
         workspaces: &workspaces,
         n_namespaces: load.namespaces,
         n_informers: load.informers,
         rate: load.rate,
     };
-    let clients = Clients::start(&share).await.context("start the clients")?;
+    let clients = Clients::start(&workload).await.context("start the clients")?;
     let mut writers = Writers::default();
-    routes.iter().try_for_each(|route| writers.start(route, &site.certificate()))?;
-    let pauses = Pauses::start();
+    routes.iter().try_for_each(|route| writers.start(route, &deployment.certificate()))?;
+    let pauses = PauseMonitor::start();
     let between = Duration::from_secs(load.secs_between);
     tokio::time::sleep(between).await;
     let mut swaps = Vec::new();
     for (n, kind) in (1..).zip(others) {
-        let pace = Duration::from_millis(load.probe_ms);
-        let probing = Probing { connect: &connect, parent: &probes, pace, name: format!("p{n}") };
-        let swap = swap(&mut site, *kind, probing).await;
+        let interval = Duration::from_millis(load.probe_ms);
+        let probe_config =
+            ProbeConfig { factory: &factory, parent: &probes, interval, name: format!("p{n}") };
+        let swap = swap(&mut deployment, *kind, probe_config).await;
         let swap = swap.with_context(|| format!("swap {n} of {}", others.len()))?;
         let longest = swap.waits.iter().max().map_or(0, Duration::as_millis);
-        let took = (swap.ended - swap.began) / 1000;
+        let took = (swap.ended - swap.started) / 1000;
         eprintln!("swap {n} of {}: {took} ms, controllers paused {longest} ms", others.len());
         swaps.push(swap);
         tokio::time::sleep(between).await;
     }
-    let own_pause_ms = pauses.most().as_secs_f64() * 1000.0;
-    let told = [writers.end().await?, clients.end().await?].concat();
-    Ok(Figures { own_pause_ms, ..figures(told_as, &told, &swaps) })
+    let own_pause_ms = pauses.longest().as_secs_f64() * 1000.0;
+    let reports = [writers.finish().await?, clients.finish().await?].concat();
+    Ok(RunStats { own_pause_ms, ..compute_stats(label, &reports, &swaps) })
 }
 
-struct Probing<'a> {
-    connect: &'a Connect,
+struct ProbeConfig<'a> {
+    factory: &'a ClientFactory,
     parent: &'a str,
-    pace: Duration,
+    interval: Duration,
     name: String,
 }
 
-/// Rolls, and waits until nobody is connected to the old slot and the probes of the controllers
-/// are ready.
-async fn swap(site: &mut Site, kind: Kind, probing: Probing<'_>) -> Result<Swap> {
-    let Probing { connect, parent, pace, name } = probing;
-    let (old, old_address) = site.live().await?;
-    // What the roll does not need of the front is asked for meanwhile.
-    let front = site.control.clone();
-    let began = now();
-    let (tell, mut step) = watch::channel(String::new());
-    let rolled = site.roll(kind, &tell);
+/// Runs one roll, and waits until the old slot has drained and all probes are ready.
+async fn swap(
+    deployment: &mut Deployment,
+    kind: ServerKind,
+    probe_config: ProbeConfig<'_>,
+) -> Result<Swap> {
+    let ProbeConfig { factory: connect, parent, interval: pace, name } = probe_config;
+    let (old, old_address) = deployment.live().await?;
+    // The roll borrows the deployment mutably, so query the front through a separate handle.
+    let front = deployment.control.clone();
+    let started = now();
+    let (step_tx, mut step) = watch::channel(String::new());
+    let rolled = deployment.roll(kind, &step_tx);
     let probed = async {
-        let direct = connect.directly(old_address)?;
-        let prober = Prober::start(connect, &direct, parent, pace, name).await?;
-        // Not before: the roll makes a workspace of its own, and gives it ten seconds.
+        let direct = connect.for_address(old_address)?;
+        let prober = Prober::prepare(connect, &direct, parent, pace, name).await?;
+        // Don't probe before the flip. That could delay the roll's own probe workspace, which has a
+        // ten-second timeout.
         if step.wait_for(|step| step == "flip").await.is_err() {
-            bail!("the roll has ended before its flip");
+            bail!("the roll exited before the flip");
         }
-        let new_address = flipped(&front, &old).await?;
-        let prober = prober.begin(&connect.directly(new_address)?).await?;
-        wait_until_left(&front, &old).await?;
+        let new_address = wait_for_flip(&front, &old).await?;
+        let prober = prober.begin(&connect.for_address(new_address)?).await?;
+        wait_until_drained(&front, &old).await?;
         let ended = now();
         tokio::time::sleep(PROBE_AFTER).await;
-        Ok((ended, prober.end().await?))
+        Ok((ended, prober.finish().await?))
     };
     let ((), (ended, probed)) = tokio::try_join!(rolled, probed)?;
-    Ok(Swap { began, ended, waits: probed.waits, faults: probed.faults })
+    Ok(Swap { started, ended, waits: probed.waits, faults: probed.errors })
 }
 
-/// Waits until another slot is live; its address.
-async fn flipped(front: &Control, from: &SlotName) -> Result<SocketAddr> {
+/// Waits until a different slot is live and returns its address.
+async fn wait_for_flip(front: &Control, from: &SlotName) -> Result<SocketAddr> {
     loop {
         let status = front.status().await?;
         let live = status.live.filter(|live| live != from);
         if let Some(slot) = live.and_then(|live| status.slots.get(&live)) {
             return Ok(slot.address);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Waits until a slot has no connections through the front, not for long.
-async fn wait_until_left(front: &Control, slot: &SlotName) -> Result<()> {
-    let deadline = Instant::now() + LEAVE_WAIT;
+/// Waits until the front has no connections to a slot, for at most [`DRAIN_TIMEOUT`].
+async fn wait_until_drained(front: &Control, slot: &SlotName) -> Result<()> {
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
     while Instant::now() < deadline {
         if front.status().await?.slots.get(slot).is_none_or(|slot| slot.open == 0) {
             break;
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

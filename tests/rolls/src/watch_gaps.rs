@@ -1,4 +1,5 @@
-//! How long an informer is without a watch: from the end of one to the headers of the next.
+//! Measures the gap between the end of an informer's watch and the response headers of its next
+//! one.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use tokio::sync::mpsc;
 
 use crate::records::{Record, Request, now};
 
-/// The watches of one informer.
+/// Tracks the watches of one informer.
 pub struct WatchGaps {
     informer: u32,
     records: mpsc::Sender<Record>,
@@ -24,8 +25,9 @@ impl WatchGaps {
         Self { informer, records, ended: AtomicI64::new(0) }
     }
 
-    /// A watch was answered, or not: what could not be sent is a failed request.
-    pub async fn answered<E: ToString>(&self, status: Result<StatusCode, E>) {
+    /// Records the outcome of a watch request. Success ends the current gap, and anything else
+    /// counts as a failed request.
+    pub async fn on_response<E: ToString>(&self, status: Result<StatusCode, E>) {
         let error = match status {
             Ok(status) if status.is_success() => {
                 let at = self.ended.swap(0, Ordering::Relaxed);
@@ -39,34 +41,34 @@ impl WatchGaps {
             Err(error) => error.to_string(),
         };
         let failed = Request { at: now(), verb: "watch".into(), error, ..Request::default() };
-        // Whoever reads records outlives the watches.
+        // The receiver outlives the watches.
         let _ = self.records.send(Record::Request(failed)).await;
     }
 
-    fn ended(&self) {
+    fn on_watch_end(&self) {
         let _ = self.ended.compare_exchange(0, now(), Ordering::Relaxed, Ordering::Relaxed);
     }
 }
 
-/// A body whose end is told.
-pub struct Noted<B> {
+/// A response body that notifies [`WatchGaps`] when it ends or is dropped.
+pub struct TrackedBody<B> {
     body: B,
     gaps: Option<Arc<WatchGaps>>,
 }
 
-impl<B> Noted<B> {
+impl<B> TrackedBody<B> {
     pub fn new(body: B, gaps: Option<Arc<WatchGaps>>) -> Self {
         Self { body, gaps }
     }
 
-    fn tell(&mut self) {
+    fn report_end(&mut self) {
         if let Some(gaps) = self.gaps.take() {
-            gaps.ended();
+            gaps.on_watch_end();
         }
     }
 }
 
-impl<B: Body + Unpin> Body for Noted<B> {
+impl<B: Body + Unpin> Body for TrackedBody<B> {
     type Data = B::Data;
     type Error = B::Error;
 
@@ -76,14 +78,14 @@ impl<B: Body + Unpin> Body for Noted<B> {
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
         let polled = Pin::new(&mut self.body).poll_frame(cx);
         if matches!(polled, Poll::Ready(None | Some(Err(_)))) {
-            self.tell();
+            self.report_end();
         }
         polled
     }
 }
 
-impl<B> Drop for Noted<B> {
+impl<B> Drop for TrackedBody<B> {
     fn drop(&mut self) {
-        self.tell();
+        self.report_end();
     }
 }

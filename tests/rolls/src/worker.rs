@@ -1,4 +1,5 @@
-//! `rolls client`: what `tests/tools/rollclient` does through client-go, through kube.
+//! Implements `rolls client`, the kube counterpart of the client-go program in
+//! `tests/tools/rollclient`.
 
 mod informers;
 mod load;
@@ -11,69 +12,70 @@ use clap::Args;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines, Stdin};
 use tokio::sync::mpsc;
 
-use crate::connect::Connect;
-use crate::places::places;
+use crate::client_factory::ClientFactory;
+use crate::collections::collections;
 use crate::records::Record;
 
-/// Records that wait to be written.
+/// The maximum number of records queued for output.
 const RECORDS_MAX: usize = 10_000;
 
 #[derive(Args, Debug)]
-pub struct Job {
+pub struct ClientArgs {
     #[arg(long)]
     kubeconfig: PathBuf,
-    /// Paths of workspaces, with commas
+    /// Comma-separated workspace paths
     #[arg(long, value_delimiter = ',')]
     workspaces: Vec<String>,
     #[arg(long, default_value_t = 1)]
     namespaces: u32,
     #[arg(long, default_value_t = 0)]
     informers: u32,
-    /// The place of the first informer
+    /// The index of the collection that the first informer watches
     #[arg(long, default_value_t = 0)]
     first: u32,
-    /// Requests a second, half of them writes
+    /// Requests per second, half of which are writes
     #[arg(long, default_value_t = 0)]
     rate: u32,
-    /// What names of objects begin with
+    /// The prefix for object names
     #[arg(long)]
     name: String,
     #[arg(long)]
     http1: bool,
 }
 
-pub async fn work(job: Job) -> Result<()> {
-    let (records, written) = mpsc::channel(RECORDS_MAX);
-    let writer = tokio::task::spawn_blocking(move || write(written));
+pub async fn run(args: ClientArgs) -> Result<()> {
+    let (records, records_rx) = mpsc::channel(RECORDS_MAX);
+    let writer = tokio::task::spawn_blocking(move || print_records(records_rx));
     let mut commands = BufReader::new(tokio::io::stdin()).lines();
-    let connect = Connect::new(&job.kubeconfig, job.http1).await?;
-    let places = places(&job.workspaces, job.namespaces);
+    let factory = ClientFactory::new(&args.kubeconfig, args.http1).await?;
+    let collections = collections(&args.workspaces, args.namespaces);
 
-    let informers = informers::start(&connect, &places, job.first, job.informers, &records).await?;
+    let informers =
+        informers::start(&factory, &collections, args.first, args.informers, &records).await?;
     records.send(Record::Ready).await?;
-    command(&mut commands, "go").await?;
-    let load = load::start(&connect, places, &job.name, job.rate, &records)?;
-    command(&mut commands, "stop").await?;
+    expect_command(&mut commands, "go").await?;
+    let load = load::start(&factory, collections, &args.name, args.rate, &records)?;
+    expect_command(&mut commands, "stop").await?;
     load.stop().await?;
     records.send(Record::Stopped).await?;
-    command(&mut commands, "end").await?;
+    expect_command(&mut commands, "end").await?;
     for informer in informers {
-        records.send(informer.end().await?).await?;
+        records.send(informer.stop().await?).await?;
     }
     records.send(Record::Ended).await?;
     drop(records);
     writer.await?
 }
 
-async fn command(commands: &mut Lines<BufReader<Stdin>>, want: &str) -> Result<()> {
+async fn expect_command(commands: &mut Lines<BufReader<Stdin>>, want: &str) -> Result<()> {
     match commands.next_line().await.context("read stdin")? {
         Some(line) if line == want => Ok(()),
-        other => bail!("want {want:?} on stdin, not {other:?}"),
+        other => bail!("expected {want:?} on stdin, got {other:?}"),
     }
 }
 
-/// Writes lines; flushes when there are no more for now.
-fn write(mut records: mpsc::Receiver<Record>) -> Result<()> {
+/// Prints records as JSON lines, and flushes whenever the queue is empty.
+fn print_records(mut records: mpsc::Receiver<Record>) -> Result<()> {
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
     while let Some(record) = records.blocking_recv() {
         writeln!(out, "{}", serde_json::to_string(&record)?)?;

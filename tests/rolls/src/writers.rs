@@ -1,9 +1,10 @@
-//! Plain HTTP clients: readiness polls, and HTTP/2 writers in five libraries. None of them retries
-//! unless its library does.
+//! Runs plain HTTP clients: readiness polls, and HTTP/2 writers in five libraries. They only retry
+//! if their library does.
 //!
-//! A writer in `tests/tools/writers` posts `BODY` to `URL` with `TOKEN` and `CA`, in `LANES` loops
-//! that share a connection and pause for `PAUSE_MS`. It prints a [`Request`] for each post, and ends
-//! when its standard input closes.
+//! The writers in `tests/tools/writers` are configured through environment variables. Each posts
+//! `BODY` to `URL` using `TOKEN` and `CA`, from `LANES` loops that share a connection and sleep for
+//! `PAUSE_MS` between requests. It prints a [`Request`] for each post, and exits when stdin is
+//! closed.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -19,15 +20,15 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::clients::{Route, Told, tool};
-use crate::connect::Connect;
+use crate::client_factory::ClientFactory;
+use crate::clients::{ClientReports, Route, tool};
 use crate::kubeconfig;
 use crate::records::{Notice, Record, Request, now};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tools/writers");
 const POLL_PAUSE: Duration = Duration::from_millis(20);
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The name, the lanes and the pause in milliseconds.
+/// The traffic patterns: a name, the number of concurrent loops and the pause in milliseconds.
 const PATTERNS: [(&str, usize, u64); 2] = [("sequential", 1, 50), ("parallel", 4, 150)];
 
 type Stop = watch::Receiver<bool>;
@@ -41,15 +42,15 @@ pub struct Writers {
 impl Writers {
     /// Starts all clients on one route.
     pub fn start(&mut self, route: &Route, ca: &Path) -> Result<()> {
-        for (kind, keeps) in [("kept", true), ("new", false)] {
+        for (kind, keep_alive) in [("kept", true), ("new", false)] {
             let name = format!("readyz-{kind}{}", route.suffix);
-            let polls = poll(route.clone(), keeps, self.stop.subscribe());
+            let polls = poll(route.clone(), keep_alive, self.stop.subscribe());
             self.tasks.spawn(async { Ok((name, records(polls.await?))) });
         }
         for library in ["go", "hyper", "curl", "httpx", "node"] {
             for (pattern, lanes, pause_ms) in PATTERNS {
                 let name = format!("{library}-{pattern}{}", route.suffix);
-                let writer = Writer { name, route: route.clone(), lanes, pause_ms };
+                let writer = HttpWriter { name, route: route.clone(), lanes, pause_ms };
                 let command = writer.command(library, ca)?;
                 self.tasks.spawn(writer.run(command, self.stop.subscribe()));
             }
@@ -57,35 +58,36 @@ impl Writers {
         Ok(())
     }
 
-    pub async fn end(self) -> Result<Told> {
+    pub async fn finish(self) -> Result<ClientReports> {
         self.stop.send_replace(true);
         self.tasks.join_all().await.into_iter().collect()
     }
 }
 
-struct Writer {
+struct HttpWriter {
     name: String,
     route: Route,
     lanes: usize,
     pause_ms: u64,
 }
 
-impl Writer {
+impl HttpWriter {
     fn body(&self) -> Value {
         let metadata = json!({"generateName": self.name, "labels": {"writer": self.name}});
         json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
     }
 
-    /// `None` for hyper, which runs in this process.
+    /// Builds the command for a library's writer. Returns `None` for hyper, which runs in this
+    /// process.
     fn command(&self, library: &str, ca: &Path) -> Result<Option<Command>> {
-        let (program, args) = match library {
+        let (binary, args) = match library {
             "hyper" => return Ok(None),
             "go" => (tool("writer")?, vec![]),
             "node" => ("node".into(), vec!["writer.mjs"]),
             _ => (tool("python/bin/python")?, vec!["writer.py", library]),
         };
         let path = "clusters/root/api/v1/namespaces/default/configmaps";
-        let mut command = Command::new(program);
+        let mut command = Command::new(binary);
         command.args(args).current_dir(SCRIPTS).env("CA", ca).envs([
             ("URL", format!("https://{}/{path}", self.route.address)),
             ("TOKEN", kubeconfig::shard_admin_token(&self.route.kubeconfig)?),
@@ -98,7 +100,8 @@ impl Writer {
 
     /// Writes until it is stopped, then checks that every acknowledged write exists once.
     async fn run(self, command: Option<Command>, stop: Stop) -> Result<(String, Vec<Record>)> {
-        let client = Connect::new(&self.route.kubeconfig, false).await?.workspace("root", None)?;
+        let client =
+            ClientFactory::new(&self.route.kubeconfig, false).await?.workspace("root", None)?;
         let api: Api<ConfigMap> = Api::namespaced(client, "default");
         let requests = match command {
             Some(command) => run_process(command, stop).await.context(self.name.clone())?,
@@ -110,8 +113,8 @@ impl Writer {
                 join_all((0..self.lanes).map(|_| repeat(post, pause, &stop))).await.concat()
             }
         };
-        let own = ListParams::default().labels(&format!("writer={}", self.name));
-        let stored = api.list_metadata(&own).await?.items.len();
+        let selector = ListParams::default().labels(&format!("writer={}", self.name));
+        let stored = api.list_metadata(&selector).await?.items.len();
         let acknowledged = requests.iter().filter(|request| request.error.is_empty()).count();
         let mut records = records(requests);
         if !(acknowledged..=records.len()).contains(&stored) {
@@ -131,15 +134,15 @@ async fn run_process(mut command: Command, mut stop: Stop) -> Result<Vec<Request
         drop(stdin);
     };
     let output = tokio::join!(child.wait_with_output(), close).0?;
-    ensure!(output.status.success(), "it has ended with {}", output.status);
+    ensure!(output.status.success(), "the writer exited with {}", output.status);
     Ok(serde_json::Deserializer::from_slice(&output.stdout)
         .into_iter()
         .collect::<Result<_, _>>()?)
 }
 
-async fn poll(route: Route, keeps: bool, stop: Stop) -> Result<Vec<Request>> {
-    let connect = Connect::new(&route.kubeconfig, true).await?;
-    Ok(repeat(|| connect.readyz(route.address, keeps), POLL_PAUSE, &stop).await)
+async fn poll(route: Route, keep_alive: bool, stop: Stop) -> Result<Vec<Request>> {
+    let factory = ClientFactory::new(&route.kubeconfig, true).await?;
+    Ok(repeat(|| factory.readyz(route.address, keep_alive), POLL_PAUSE, &stop).await)
 }
 
 async fn repeat<F>(send: impl Fn() -> F, pause: Duration, stop: &Stop) -> Vec<Request>

@@ -1,15 +1,15 @@
-//! A short run of each kind against the real program: what must be zero is zero.
+//! Smoke tests that run `rolls roll` and `rolls kill` briefly against the real binary.
 
 use std::process::Command;
 
 fn check(args: &[&str]) {
     let output = Command::new(env!("CARGO_BIN_EXE_rolls")).args(args).output().expect("run rolls");
-    let told = [output.stdout, output.stderr].map(|t| String::from_utf8_lossy(&t).into_owned());
-    assert!(output.status.success(), "{args:?}: {}\n{}", output.status, told.concat());
+    let streams = [output.stdout, output.stderr].map(|t| String::from_utf8_lossy(&t).into_owned());
+    assert!(output.status.success(), "{args:?}: {}\n{}", output.status, streams.concat());
 }
 
 #[test]
-fn clients_notice_nothing_of_two_rolls() {
+fn two_rolls_do_not_disrupt_clients() {
     check(&[
         "roll",
         "--rolls=2",

@@ -1,25 +1,24 @@
-//! A `ferroplane store` in this process: the gRPC endpoint over a store, on a free port of
-//! 127.0.0.1.
+//! An in-process `ferroplane store` that serves the gRPC endpoint on a free loopback port.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use fp_etcd::{Config, Endpoint};
-use fp_net::{BindOptions, Listener, Serving};
+use fp_net::{BindOptions, Listener, ServerHandle};
 use fp_store::Store;
 
-/// As much as a message may have, less what is around the largest value.
+/// Just below the message limit, and enough for the largest value plus overhead.
 const REQUEST_BYTES_MAX: usize = 2_000_000;
 const STREAMS_MAX: u32 = 1000;
 
-/// Every connection ends with it.
-pub struct Served {
+/// A running endpoint. Dropping it closes all connections.
+pub struct TestEndpoint {
     pub url: String,
-    _serving: Serving,
+    _serving: ServerHandle,
 }
 
-impl Served {
+impl TestEndpoint {
     pub fn start(store: Arc<dyn Store>) -> Self {
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let listener = Listener::bind(any, BindOptions::default()).expect("a free port");
@@ -33,6 +32,6 @@ impl Served {
             needs_client_cert: false,
         });
         let handler = move |request, peer| endpoint.clone().handle(request, peer);
-        Self { url, _serving: fp_net::serve_clear(listener, STREAMS_MAX, handler) }
+        Self { url, _serving: fp_net::serve_plaintext(listener, STREAMS_MAX, handler) }
     }
 }

@@ -1,7 +1,7 @@
-//! An etcd of the tests' own: a temporary folder, free ports of 127.0.0.1.
+//! Runs an etcd for tests, in a temporary directory and on free loopback ports.
 //!
-//! It ends with the tests however they end: a shell waits for the end of its input, and takes the
-//! folder with it unless it was told to keep it.
+//! A wrapper shell kills etcd when its stdin closes, so etcd never outlives the tests. The shell
+//! also removes the directory, unless it reads the word `keep`.
 
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -14,35 +14,35 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::free_port;
 
-static N_FOLDERS: AtomicU64 = AtomicU64::new(0);
+static N_DIRS: AtomicU64 = AtomicU64::new(0);
 
 pub struct Etcd {
-    folder: PathBuf,
+    dir: PathBuf,
     scheme: &'static str,
     port: u16,
     peer_port: u16,
     flags: Vec<String>,
-    /// The shell, while the server is up.
+    /// The wrapper shell, while the server is running.
     shell: Mutex<Option<Child>>,
 }
 
 impl Etcd {
-    /// A server that is up, or will soon be.
+    /// Starts a server without waiting for it to be ready.
     pub fn start(flags: &[&str]) -> Self {
         let server = Self::new("http", flags);
         server.up();
         server
     }
 
-    /// A server that is not up yet.
+    /// Configures a server without starting it.
     pub fn new(scheme: &'static str, flags: &[&str]) -> Self {
-        let number = N_FOLDERS.fetch_add(1, Ordering::Relaxed);
+        let number = N_DIRS.fetch_add(1, Ordering::Relaxed);
         let name = format!("fp-store-etcd-{}-{number}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&folder).expect("a folder");
+        let dir = std::env::temp_dir().join(name);
+        std::fs::create_dir_all(&dir).expect("a temporary directory");
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
         let (port, peer_port) = (free_port(), free_port());
-        Self { folder, scheme, port, peer_port, flags, shell: Mutex::new(None) }
+        Self { dir, scheme, port, peer_port, flags, shell: Mutex::new(None) }
     }
 
     pub fn url(&self) -> String {
@@ -51,14 +51,14 @@ impl Etcd {
 
     pub fn up(&self) {
         let (url, peer) = (self.url(), format!("http://127.0.0.1:{}", self.peer_port));
-        let data = self.folder.join("data");
-        let log = std::fs::File::create(self.folder.join("log")).expect("a log");
-        let errors = log.try_clone().expect("a second handle");
+        let data = self.dir.join("data");
+        let log = std::fs::File::create(self.dir.join("log")).expect("a log");
+        let stderr = log.try_clone().expect("clone the file handle");
         let mut command = Command::new("sh");
-        // Killed, so nothing is written down that is not in the log.
+        // SIGKILL simulates a crash: etcd can only recover what is in its WAL.
         let script =
             "\"$@\" & read -r word; kill -9 $!; wait; [ \"$word\" = keep ] || rm -rf \"$0\"";
-        command.args(["-c", script]).arg(&self.folder).arg(bin());
+        command.args(["-c", script]).arg(&self.dir).arg(bin());
         command.args([
             &format!("--data-dir={}", data.display()),
             &format!("--listen-client-urls={url}"),
@@ -66,23 +66,24 @@ impl Etcd {
             &format!("--listen-peer-urls={peer}"),
             &format!("--initial-advertise-peer-urls={peer}"),
             &format!("--initial-cluster=default={peer}"),
-            // A short election, and no disk: the tests start many and cut no power.
+            // Fast elections and no fsync, because the tests start many servers and never cut the
+            // power.
             "--heartbeat-interval=10",
             "--election-timeout=100",
             "--unsafe-no-fsync",
             "--log-level=error",
         ]);
-        command.args(&self.flags).stdin(Stdio::piped()).stdout(log).stderr(errors);
-        // Not with the terminal's Ctrl-C, which is for the tests.
+        command.args(&self.flags).stdin(Stdio::piped()).stdout(log).stderr(stderr);
+        // Use a separate process group so that Ctrl-C only reaches the tests.
         command.process_group(0);
         *self.lock() = Some(command.spawn().expect("run sh"));
     }
 
-    /// As a crash.
+    /// Kills the server, keeping its data.
     pub fn down(&self) {
         if let Some(mut shell) = self.lock().take() {
-            writeln!(shell.stdin.take().expect("a pipe"), "keep").expect("the shell reads");
-            shell.wait().expect("the shell ends");
+            writeln!(shell.stdin.take().expect("a pipe"), "keep").expect("write to the shell");
+            shell.wait().expect("wait for the shell");
         }
     }
 
@@ -94,19 +95,19 @@ impl Etcd {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<Child>> {
-        self.shell.lock().expect("nobody panics with it")
+        self.shell.lock().expect("the mutex is not poisoned")
     }
 }
 
 impl Drop for Etcd {
     fn drop(&mut self) {
         self.down();
-        // What is left in a folder for temporary files does no harm.
-        let _ = std::fs::remove_dir_all(&self.folder);
+        // Best effort, since leftover temporary files are harmless.
+        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-/// The etcd that `make tools` builds.
+/// Returns the path of the etcd binary that `make tools` builds.
 fn bin() -> PathBuf {
     let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default());
     let tools = std::env::var_os("TOOLS").map(PathBuf::from);

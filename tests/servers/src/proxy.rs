@@ -1,4 +1,5 @@
-//! A proxy before PostgreSQL that cuts a connection at its commit. The tests of histories share it.
+//! A TCP proxy for PostgreSQL that can cut a connection during a commit. The history tests use it
+//! too.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Passes bytes on. Armed, it cuts the connection that commits: before the server hears of it, or
-/// after the server has answered.
+/// Forwards bytes. Setting a flag cuts the next connection that commits, either before the server
+/// receives the COMMIT or after it has responded.
 pub struct Proxy {
     pub port: u16,
     pub cut_before: Arc<AtomicBool>,
@@ -15,23 +16,28 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    pub async fn start(to: u16) -> Self {
+    pub async fn start(server_port: u16) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a port");
-        let port = listener.local_addr().expect("its address").port();
+        let port = listener.local_addr().expect("the local address").port();
         let (cut_before, cut_after) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
         let (before, after) = (cut_before.clone(), cut_after.clone());
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(pass(client, to, before.clone(), after.clone()));
+                tokio::spawn(forward(client, server_port, before.clone(), after.clone()));
             }
         });
         Self { port, cut_before, cut_after }
     }
 }
 
-async fn pass(mut client: TcpStream, to: u16, before: Arc<AtomicBool>, after: Arc<AtomicBool>) {
-    // A server that is down takes no connection, and so does this.
-    let Ok(mut server) = TcpStream::connect(("127.0.0.1", to)).await else { return };
+async fn forward(
+    mut client: TcpStream,
+    server_port: u16,
+    before: Arc<AtomicBool>,
+    after: Arc<AtomicBool>,
+) {
+    // If the server is down, drop the client's connection.
+    let Ok(mut server) = TcpStream::connect(("127.0.0.1", server_port)).await else { return };
     let (mut up, mut down) = (vec![0; 64 << 10], vec![0; 64 << 10]);
     loop {
         tokio::select! {
@@ -45,7 +51,7 @@ async fn pass(mut client: TcpStream, to: u16, before: Arc<AtomicBool>, after: Ar
                     return;
                 }
                 if commits && after.swap(false, Ordering::Relaxed) {
-                    return swallow(&mut server).await;
+                    return discard_commit_response(&mut server).await;
                 }
             }
             n = server.read(&mut down) => {
@@ -58,15 +64,15 @@ async fn pass(mut client: TcpStream, to: u16, before: Arc<AtomicBool>, after: Ar
     }
 }
 
-/// Reads the answer to COMMIT, whether it has committed or rolled back.
-async fn swallow(server: &mut TcpStream) {
-    let (mut heard, mut down) = (Vec::new(), vec![0; 64 << 10]);
-    let is_over = |heard: &[u8]| {
-        heard.windows(7).any(|bytes| bytes == b"COMMIT\0")
-            || heard.windows(9).any(|bytes| bytes == b"ROLLBACK\0")
+/// Reads and discards the server's response to COMMIT, which may report a rollback.
+async fn discard_commit_response(server: &mut TcpStream) {
+    let (mut received, mut down) = (Vec::new(), vec![0; 64 << 10]);
+    let is_complete = |received: &[u8]| {
+        received.windows(7).any(|bytes| bytes == b"COMMIT\0")
+            || received.windows(9).any(|bytes| bytes == b"ROLLBACK\0")
     };
-    while !is_over(&heard) {
+    while !is_complete(&received) {
         let Ok(n @ 1..) = server.read(&mut down).await else { return };
-        heard.extend_from_slice(&down[..n]);
+        received.extend_from_slice(&down[..n]);
     }
 }

@@ -186,7 +186,7 @@ func (l *load) get() {
 		l.do("get", o.place, func(ctx context.Context) error {
 			got, err := l.resource(o.place).Get(ctx, o.current.GetName(), metav1.GetOptions{})
 			if err == nil && got.GetResourceVersion() != o.current.GetResourceVersion() {
-				return errors.New("stale: what was acknowledged is not read")
+				return errors.New("stale read after an acknowledged write")
 			}
 			return err
 		})

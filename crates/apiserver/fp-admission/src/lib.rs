@@ -1,6 +1,7 @@
-//! The admission chain, and the plugins that know no workspace.
+//! The admission chain and the plugins that are independent of workspaces.
 //!
-//! Deliberately absent: stores, transport; readers and writers come in as closures at wiring.
+//! This crate has no access to stores or transports. Plugins receive closures for reading and
+//! writing when the server is wired up.
 
 pub mod namespace;
 pub mod rbac_escalation;
@@ -14,7 +15,7 @@ use fp_auth::User;
 use fp_base::ClusterName;
 use fp_object::Object;
 use fp_object::status::Status;
-use fp_schema::{ResourceInfo, Sub};
+use fp_schema::{ResourceInfo, Subresource};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
@@ -23,31 +24,33 @@ pub enum Operation {
     Delete,
 }
 
-/// One write, as a plugin sees it.
+/// Describes a write request to a plugin.
 pub struct Attributes<'a> {
     pub user: &'a User,
     pub cluster: &'a ClusterName,
     pub info: &'a ResourceInfo,
-    /// The version of the request; objects are in it.
+    /// The API version of the request. All objects are in this version.
     pub version: &'a str,
-    pub sub: Sub,
+    pub sub: Subresource,
     pub operation: Operation,
     pub namespace: &'a str,
-    /// Empty on a create with generateName until the name is made.
+    /// The object name. On a create with generateName, it is empty until the name has been
+    /// generated.
     pub name: &'a str,
     pub dry_run: bool,
-    /// The stored object before: update and delete.
+    /// The currently stored object. Set for updates and deletes.
     pub old: Option<&'a Object>,
 }
 
 impl Attributes<'_> {
-    /// The resource is `resource` of `group`.
+    /// Returns whether the request is for the given group and resource.
     pub fn is(&self, group: &str, resource: &str) -> bool {
         &*self.info.gr.group == group && &*self.info.gr.resource == resource
     }
 }
 
-/// A plugin mutates, then (when all have) validates. On delete there is no object.
+/// An admission plugin. All plugins mutate before any plugin validates. For a delete, `validate`
+/// receives no object.
 #[async_trait]
 pub trait Plugin: Send + Sync + 'static {
     fn name(&self) -> &'static str;
@@ -69,7 +72,7 @@ pub trait Plugin: Send + Sync + 'static {
     }
 }
 
-/// The plugins in order.
+/// A list of plugins that run in order.
 #[derive(Clone, Default)]
 pub struct Chain(pub Vec<Arc<dyn Plugin>>);
 

@@ -1,8 +1,8 @@
-//! Kubernetes' NamespaceLifecycle: nothing is created in a namespace that is missing or going away,
-//! and some namespaces stay.
+//! Kubernetes' NamespaceLifecycle plugin. It rejects creates in missing or terminating namespaces
+//! and protects the immortal namespaces from deletion.
 //!
-//! Rules: `apiserver/pkg/admission/plugin/namespace/lifecycle`. Whether the immortal ones may go
-//! after all is for the caller to say: kcp lets them go with their workspace.
+//! Follows `apiserver/pkg/admission/plugin/namespace/lifecycle`, except that kcp allows deleting
+//! the immortal namespaces when their workspace is being deleted.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -11,21 +11,23 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use fp_base::ClusterName;
 use fp_object::Object;
-use fp_object::status::{About, Cause, Status};
+use fp_object::status::{Cause, Status, StatusSubject};
 
 use crate::{Attributes, Operation, Plugin};
 
-/// What is known of a namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Namespace {
+pub enum NamespaceState {
     Missing,
     Active,
     Terminating,
 }
 
-/// Reads a namespace; sees what this process has written before.
+/// Reads the state of a namespace. It must observe all earlier writes by this process.
 pub type ReadNamespace = Arc<
-    dyn Fn(ClusterName, String) -> Pin<Box<dyn Future<Output = Result<Namespace, Status>> + Send>>
+    dyn Fn(
+            ClusterName,
+            String,
+        ) -> Pin<Box<dyn Future<Output = Result<NamespaceState, Status>> + Send>>
         + Send
         + Sync,
 >;
@@ -33,11 +35,11 @@ pub type ReadNamespace = Arc<
 /// Namespaces that may not be deleted.
 pub const IMMORTAL: [&str; 3] = ["default", "kube-public", "kube-system"];
 
-/// The plugin.
 pub struct NamespaceLifecycle {
     pub read: ReadNamespace,
-    /// The cluster is going away, and its immortal namespaces with it.
-    pub cluster_ends: Box<dyn Fn(&ClusterName) -> bool + Send + Sync>,
+    /// Returns whether a cluster is being deleted, in which case its immortal namespaces may be
+    /// deleted too.
+    pub is_cluster_deleting: Box<dyn Fn(&ClusterName) -> bool + Send + Sync>,
 }
 
 #[async_trait]
@@ -52,7 +54,7 @@ impl Plugin for NamespaceLifecycle {
         _object: &mut Object,
     ) -> Result<(), Status> {
         let namespace = attributes.namespace;
-        // Answering about the namespace of a review would tell whether it exists.
+        // Skip access reviews, because an error would reveal whether the namespace exists.
         let review = attributes.is("authorization.k8s.io", "localsubjectaccessreviews");
         if namespace.is_empty()
             || attributes.is("", "namespaces")
@@ -62,11 +64,13 @@ impl Plugin for NamespaceLifecycle {
             return Ok(());
         }
         match (self.read)(attributes.cluster.clone(), namespace.to_owned()).await? {
-            Namespace::Active => Ok(()),
-            Namespace::Missing => {
-                Err(Status::not_found(About { group: "", resource: "namespaces", name: namespace }))
-            }
-            Namespace::Terminating => Err(terminating(attributes)),
+            NamespaceState::Active => Ok(()),
+            NamespaceState::Missing => Err(Status::not_found(StatusSubject {
+                group: "",
+                resource: "namespaces",
+                name: namespace,
+            })),
+            NamespaceState::Terminating => Err(terminating_error(attributes)),
         }
     }
 
@@ -75,21 +79,22 @@ impl Plugin for NamespaceLifecycle {
         attributes: &Attributes<'_>,
         _object: Option<&Object>,
     ) -> Result<(), Status> {
-        let deletes = attributes.operation == Operation::Delete && attributes.is("", "namespaces");
-        if deletes
+        let deletes_namespace =
+            attributes.operation == Operation::Delete && attributes.is("", "namespaces");
+        if deletes_namespace
             && IMMORTAL.contains(&attributes.name)
-            && !(self.cluster_ends)(attributes.cluster)
+            && !(self.is_cluster_deleting)(attributes.cluster)
         {
-            let about = About { group: "", resource: "namespaces", name: attributes.name };
+            let about = StatusSubject { group: "", resource: "namespaces", name: attributes.name };
             return Err(Status::forbidden(about, "this namespace may not be deleted"));
         }
         Ok(())
     }
 }
 
-fn terminating(attributes: &Attributes<'_>) -> Status {
+fn terminating_error(attributes: &Attributes<'_>) -> Status {
     let (gr, namespace) = (&attributes.info.gr, attributes.namespace);
-    let about = About { group: &gr.group, resource: &gr.resource, name: attributes.name };
+    let about = StatusSubject { group: &gr.group, resource: &gr.resource, name: attributes.name };
     let why = format!(
         "unable to create new content in namespace {namespace} because it is being terminated"
     );
@@ -111,16 +116,16 @@ mod tests {
     use super::*;
     use crate::testing::{attributes, info, run};
 
-    fn plugin(cluster_ends: bool) -> NamespaceLifecycle {
+    fn plugin(is_cluster_deleting: bool) -> NamespaceLifecycle {
         let read: ReadNamespace = Arc::new(|_, namespace| {
-            let found = match namespace.as_str() {
-                "default" => Namespace::Active,
-                "gone" => Namespace::Terminating,
-                _ => Namespace::Missing,
+            let state = match namespace.as_str() {
+                "default" => NamespaceState::Active,
+                "gone" => NamespaceState::Terminating,
+                _ => NamespaceState::Missing,
             };
-            Box::pin(async move { Ok(found) })
+            Box::pin(async move { Ok(state) })
         });
-        NamespaceLifecycle { read, cluster_ends: Box::new(move |_| cluster_ends) }
+        NamespaceLifecycle { read, is_cluster_deleting: Box::new(move |_| is_cluster_deleting) }
     }
 
     fn show(result: Result<(), Status>) -> String {
@@ -131,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn creates_need_a_live_namespace() {
+    fn create_requires_active_namespace() {
         let create = |namespace| {
             let (info, plugin) = (info("", "configmaps", true), plugin(false));
             let attributes = attributes(&info, Operation::Create, namespace, "a");
@@ -145,11 +150,11 @@ mod tests {
     }
 
     #[test]
-    fn immortal_while_the_cluster_lives() {
-        let delete = |(name, cluster_ends)| {
+    fn protects_immortal_namespaces_until_cluster_is_deleted() {
+        let delete = |(name, is_cluster_deleting)| {
             let info = info("", "namespaces", false);
             let attributes = attributes(&info, Operation::Delete, "", name);
-            show(run(plugin(cluster_ends).validate(&attributes, None)))
+            show(run(plugin(is_cluster_deleting).validate(&attributes, None)))
         };
         expect![[r#"
             403 namespaces "default" is forbidden: this namespace may not be deleted

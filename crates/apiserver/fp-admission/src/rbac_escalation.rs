@@ -1,5 +1,7 @@
-//! Nobody grants what they do not hold: writes of roles need the verb `escalate` or every rule of
-//! the role, writes of bindings the verb `bind` or every rule of the role they refer to.
+//! Prevents users from granting permissions that they do not hold.
+//!
+//! Writing a role requires the `escalate` verb or all of the role's permissions. Writing a binding
+//! requires the `bind` verb or all permissions of the referenced role.
 //!
 //! Sources: Kubernetes' `registry/rbac/{escalation_check,helpers}.go`,
 //! `registry/rbac/*/policybased/storage.go`, `registry/rbac/validation`.
@@ -8,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use fp_auth::{Attributes as Asked, Authorizer, PolicyRule, rules};
+use fp_auth::{Attributes as AuthzAttributes, Authorizer, PolicyRule, rules};
 use fp_base::{ClusterName, ClusterScope};
 use fp_object::meta::Meta;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_object::{Object, Value};
 
 use crate::{Attributes, Operation, Plugin};
@@ -22,14 +24,15 @@ const GROUP: &str = "rbac.authorization.k8s.io";
 #[derive(Clone, Copy, Debug)]
 pub struct RoleRef<'a> {
     pub cluster: &'a ClusterName,
-    /// The binding's; empty for a ClusterRoleBinding.
+    /// The namespace of the binding. Empty for a ClusterRoleBinding.
     pub namespace: &'a str,
     /// `ClusterRole` or `Role`.
     pub kind: &'a str,
     pub name: &'a str,
 }
 
-/// The rules of a role as its cluster sees it; `None` when there is none.
+/// Looks up the rules of a role as seen from its cluster. Returns `None` if the role does not
+/// exist.
 pub type RoleRules = Arc<dyn Fn(RoleRef<'_>) -> Option<Vec<PolicyRule>> + Send + Sync>;
 
 pub struct RbacEscalation {
@@ -52,32 +55,41 @@ impl Plugin for RbacEscalation {
         if attributes.user.is_master() || attributes.operation == Operation::Delete {
             return Ok(());
         }
-        if attributes.old.is_some_and(|old| only_collector_fields(object, old)) {
+        if attributes.old.is_some_and(|old| changes_only_gc_fields(object, old)) {
             return Ok(());
         }
         match &*attributes.info.gr.resource {
-            "roles" | "clusterroles" => self.role(attributes, object).await,
-            "rolebindings" | "clusterrolebindings" => self.binding(attributes, object).await,
+            "roles" | "clusterroles" => self.validate_role(attributes, object).await,
+            "rolebindings" | "clusterrolebindings" => {
+                self.validate_binding(attributes, object).await
+            }
             _ => Ok(()),
         }
     }
 }
 
 impl RbacEscalation {
-    async fn role(&self, attributes: &Attributes<'_>, role: &Object) -> Result<(), Status> {
+    async fn validate_role(
+        &self,
+        attributes: &Attributes<'_>,
+        role: &Object,
+    ) -> Result<(), Status> {
         let resource = &attributes.info.gr.resource;
-        if self.may(attributes, "escalate", resource, attributes.namespace, role.name()).await {
+        if self
+            .is_allowed(attributes, "escalate", resource, attributes.namespace, role.name())
+            .await
+        {
             return Ok(());
         }
-        self.confirm(attributes, role, &rules_of(role)).await?;
+        self.confirm_no_escalation(attributes, role, &rules_of(role)).await?;
         let aggregates = |object: &Object| {
             let selectors =
                 object.at(&["aggregationRule", "clusterRoleSelectors"]).and_then(Value::as_array);
             selectors.is_some_and(|list| !list.is_empty())
         };
         if aggregates(role) || attributes.old.is_some_and(aggregates) {
-            // What is gathered is not known beforehand.
-            if self.confirm(attributes, role, &everything()).await.is_err() {
+            // Aggregation can pull in any rule, so it requires all permissions.
+            if self.confirm_no_escalation(attributes, role, &cluster_admin_rules()).await.is_err() {
                 let why = "must have cluster-admin privileges to use the aggregationRule";
                 return Err(Status::forbidden(about(attributes, role), why));
             }
@@ -85,7 +97,11 @@ impl RbacEscalation {
         Ok(())
     }
 
-    async fn binding(&self, attributes: &Attributes<'_>, binding: &Object) -> Result<(), Status> {
+    async fn validate_binding(
+        &self,
+        attributes: &Attributes<'_>,
+        binding: &Object,
+    ) -> Result<(), Status> {
         let kind = binding.text(&["roleRef", "kind"]).unwrap_or("");
         let name = binding.text(&["roleRef", "name"]).unwrap_or("");
         let resource = match kind {
@@ -94,17 +110,17 @@ impl RbacEscalation {
             _ => return Ok(()),
         };
         let namespace = attributes.namespace;
-        if self.may(attributes, "bind", resource, namespace, name).await {
+        if self.is_allowed(attributes, "bind", resource, namespace, name).await {
             return Ok(());
         }
         let found =
             (self.role_rules)(RoleRef { cluster: attributes.cluster, namespace, kind, name });
-        let wanted =
-            found.ok_or_else(|| Status::not_found(About { group: GROUP, resource, name }))?;
-        self.confirm(attributes, binding, &wanted).await
+        let requested = found
+            .ok_or_else(|| Status::not_found(StatusSubject { group: GROUP, resource, name }))?;
+        self.confirm_no_escalation(attributes, binding, &requested).await
     }
 
-    async fn may(
+    async fn is_allowed(
         &self,
         attributes: &Attributes<'_>,
         verb: &str,
@@ -113,7 +129,7 @@ impl RbacEscalation {
         name: &str,
     ) -> bool {
         let cluster = ClusterScope::One(attributes.cluster.clone());
-        let asked = Asked {
+        let request = AuthzAttributes {
             user: attributes.user,
             cluster: Some(&cluster),
             verb,
@@ -126,19 +142,20 @@ impl RbacEscalation {
             path: None,
             deep: false,
         };
-        self.authorizer.authorize(&asked).await.allowed()
+        self.authorizer.authorize(&request).await.allowed()
     }
 
-    /// 403 that names what the user does not hold.
-    async fn confirm(
+    /// Checks that the user holds all `requested` permissions. Otherwise, returns a 403 that lists
+    /// the missing ones.
+    async fn confirm_no_escalation(
         &self,
         attributes: &Attributes<'_>,
         object: &Object,
-        wanted: &[PolicyRule],
+        requested: &[PolicyRule],
     ) -> Result<(), Status> {
         let cluster = ClusterScope::One(attributes.cluster.clone());
         let held = self.authorizer.rules(attributes.user, &cluster, attributes.namespace).await;
-        let missing = rules::uncovered(&held.rules, wanted);
+        let missing = rules::uncovered(&held.rules, requested);
         if missing.is_empty() {
             return Ok(());
         }
@@ -148,7 +165,7 @@ impl RbacEscalation {
         let mut why = format!(
             "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}",
             fp_go::quote(&user.name),
-            quoted(&user.groups),
+            quote_list(&user.groups),
             described.join("\n")
         );
         if let Some(incomplete) = held.incomplete {
@@ -158,17 +175,18 @@ impl RbacEscalation {
     }
 }
 
-fn about<'a>(attributes: &'a Attributes<'_>, object: &'a Object) -> About<'a> {
-    About { group: GROUP, resource: &attributes.info.gr.resource, name: object.name() }
+fn about<'a>(attributes: &'a Attributes<'_>, object: &'a Object) -> StatusSubject<'a> {
+    StatusSubject { group: GROUP, resource: &attributes.info.gr.resource, name: object.name() }
 }
 
-/// The rules of a role. What validation lets pass is well-formed, so nothing is left out.
+/// Parses the rules of a role. The role has passed validation, so no rules are lost to parse
+/// errors.
 fn rules_of(role: &Object) -> Vec<PolicyRule> {
     let rules = role.get("rules").filter(|v| !v.is_null());
     rules.and_then(|v| serde_json::from_value(v.clone()).ok()).unwrap_or_default()
 }
 
-fn everything() -> [PolicyRule; 2] {
+fn cluster_admin_rules() -> [PolicyRule; 2] {
     let all = || vec!["*".to_owned()];
     [
         PolicyRule { verbs: all(), api_groups: all(), resources: all(), ..PolicyRule::default() },
@@ -176,8 +194,8 @@ fn everything() -> [PolicyRule; 2] {
     ]
 }
 
-/// True when the update changes only what the garbage collector works on.
-fn only_collector_fields(object: &Object, old: &Object) -> bool {
+/// Returns whether an update only changes fields that the garbage collector modifies.
+fn changes_only_gc_fields(object: &Object, old: &Object) -> bool {
     let mut object = object.clone();
     for field in ["finalizers", "managedFields", "ownerReferences", "selfLink"] {
         match old.at(&["metadata", field]) {
@@ -209,13 +227,13 @@ fn compact(rules: Vec<PolicyRule>) -> Vec<PolicyRule> {
     out
 }
 
-/// `["a" "b"]`, as Go prints a list of strings with `%q`.
-fn quoted(list: &[String]) -> String {
+/// Formats a list as `["a" "b"]`, like Go's `%q`.
+fn quote_list(list: &[String]) -> String {
     let items: Vec<String> = list.iter().map(|s| fp_go::quote(s)).collect();
     format!("[{}]", items.join(" "))
 }
 
-/// `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}` (`CompactString`).
+/// Formats a rule as `{APIGroups:[""], Resources:["pods"], Verbs:["get"]}` (`CompactString`).
 fn describe(rule: &PolicyRule) -> String {
     let parts: Vec<String> = [
         ("APIGroups", &rule.api_groups),
@@ -226,7 +244,7 @@ fn describe(rule: &PolicyRule) -> String {
     ]
     .into_iter()
     .filter(|(_, list)| !list.is_empty())
-    .map(|(name, list)| format!("{name}:{}", quoted(list)))
+    .map(|(name, list)| format!("{name}:{}", quote_list(list)))
     .collect();
     format!("{{{}}}", parts.join(", "))
 }
@@ -240,13 +258,13 @@ mod tests {
     use super::*;
     use crate::testing::{attributes, info, run};
 
-    /// Holds `get` and `list` of configmaps, and may bind the ClusterRole `free`.
-    struct Few;
+    /// Lets the user get and list ConfigMaps and bind the ClusterRole `free`.
+    struct LimitedAuthorizer;
 
     #[async_trait]
-    impl Authorizer for Few {
-        async fn authorize(&self, asked: &Asked<'_>) -> Verdict {
-            match (asked.verb, asked.resource, asked.name) {
+    impl Authorizer for LimitedAuthorizer {
+        async fn authorize(&self, request: &AuthzAttributes<'_>) -> Verdict {
+            match (request.verb, request.resource, request.name) {
                 ("bind", "clusterroles", "free") => Verdict::allow(""),
                 _ => Verdict::no_opinion(""),
             }
@@ -268,7 +286,7 @@ mod tests {
 
     fn check(resource: &str, object: Value, want: Expect) {
         let plugin = RbacEscalation {
-            authorizer: Arc::new(Few),
+            authorizer: Arc::new(LimitedAuthorizer),
             role_rules: Arc::new(|role| {
                 (role.name == "admin").then(|| vec![rule("secrets", &["get", "delete"])])
             }),
@@ -277,7 +295,7 @@ mod tests {
         let mut attributes = attributes(&info, Operation::Create, "", "x");
         let user = User::new("alice", &["a", "b"]);
         attributes.user = &user;
-        let object = object.as_object().expect("a test's object");
+        let object = object.as_object().expect("test input is an object");
         let got = match run(plugin.validate(&attributes, Some(object))) {
             Ok(()) => "ok".to_owned(),
             Err(status) => format!("{} {}", status.code, status.message),
@@ -286,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_grants_more_than_they_hold() {
+    fn rejects_escalating_role() {
         let role = |resource: &str, verbs: Value| {
             json!({ "metadata": { "name": "x" },
                 "rules": [{ "apiGroups": [""], "resources": [resource], "verbs": verbs }] })
@@ -310,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_binds_more_than_they_hold() {
+    fn rejects_escalating_binding() {
         let binding = |role: &str| {
             json!({ "metadata": { "name": "x" },
                 "roleRef": { "apiGroup": GROUP, "kind": "ClusterRole", "name": role } })

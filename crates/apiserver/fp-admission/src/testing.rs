@@ -1,4 +1,4 @@
-//! What the plugins' tests share.
+//! Shared helpers for the plugin tests.
 
 use std::future::Future;
 use std::sync::LazyLock;
@@ -6,14 +6,14 @@ use std::task::{Context, Poll, Waker};
 
 use fp_auth::User;
 use fp_base::{ClusterName, Gr};
-use fp_schema::{ResourceInfo, Scope, Sub};
+use fp_schema::{ResourceInfo, Scope, Subresource};
 
 use crate::{Attributes, Operation};
 
 static USER: LazyLock<User> = LazyLock::new(User::default);
 static ROOT: LazyLock<ClusterName> = LazyLock::new(ClusterName::root);
 
-/// A resource by name and scope only.
+/// Builds a minimal `ResourceInfo` with the given name and scope.
 pub fn info(group: &str, resource: &str, namespaced: bool) -> ResourceInfo {
     let scope = if namespaced { Scope::Namespaced } else { Scope::Cluster };
     ResourceInfo::minimal(Gr::new(group, resource), "Kind", scope)
@@ -30,7 +30,7 @@ pub fn attributes<'a>(
         cluster: &ROOT,
         info,
         version: "v1",
-        sub: Sub::Main,
+        sub: Subresource::Main,
         operation,
         namespace,
         name,
@@ -39,11 +39,11 @@ pub fn attributes<'a>(
     }
 }
 
-/// Runs a future that waits for nothing.
+/// Runs a future that must complete on its first poll.
 pub fn run<T>(future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     match future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => value,
-        Poll::Pending => panic!("a test's reader waits for nothing"),
+        Poll::Pending => panic!("the future should be ready immediately"),
     }
 }

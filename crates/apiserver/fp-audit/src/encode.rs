@@ -1,19 +1,19 @@
-//! Writes the JSON of events by appending to a buffer. This runs twice for every audited request,
-//! and lets the events of a request share their common part.
+//! Encodes events as JSON by appending to a buffer. Encoding runs twice for every audited request,
+//! so the events of a request share the bytes of their common fields.
 
 use fp_auth::{Attributes, User};
 use time::OffsetDateTime;
 
-/// Longer strings are cut off. Clients control many of them.
+/// Longer strings are truncated, because many of them are controlled by clients.
 const STRING_BYTES_MAX: usize = 4 << 10;
-/// The same for the parts of an object reference.
+/// The maximum length of each field in an object reference.
 const NAME_BYTES_MAX: usize = 320;
-/// The groups and extras of a user are left out from this size on.
+/// A user's groups and extras are omitted if they exceed this size.
 const USER_BYTES_MAX: usize = 16 << 10;
 
-pub struct Json<'a>(pub &'a mut Vec<u8>);
+pub struct JsonWriter<'a>(pub &'a mut Vec<u8>);
 
-impl Json<'_> {
+impl JsonWriter<'_> {
     /// Appends text that needs no escaping.
     pub fn raw(&mut self, text: impl AsRef<[u8]>) -> &mut Self {
         self.0.extend_from_slice(text.as_ref());
@@ -32,11 +32,11 @@ impl Json<'_> {
     }
 
     pub fn value(&mut self, value: &impl serde::Serialize) -> &mut Self {
-        serde_json::to_writer(&mut *self.0, value).expect("it writes to memory");
+        serde_json::to_writer(&mut *self.0, value).expect("writing to a Vec cannot fail");
         self
     }
 
-    /// Begins a member of an object.
+    /// Appends the key of an object member, preceded by a comma if needed.
     pub fn key(&mut self, key: &'static str) -> &mut Self {
         if self.0.last() != Some(&b'{') {
             self.0.push(b',');
@@ -107,7 +107,13 @@ mod tests {
     fn members_are_escaped_and_times_padded() {
         let mut out = Vec::new();
         let time = time::macros::datetime!(2026-01-20 03:00:59.000120 UTC);
-        Json(&mut out).raw("{").member("a", "").member("b", "\"\n\\").key("c").time(time).raw("}");
+        JsonWriter(&mut out)
+            .raw("{")
+            .member("a", "")
+            .member("b", "\"\n\\")
+            .key("c")
+            .time(time)
+            .raw("}");
         assert_eq!(
             String::from_utf8(out).unwrap(),
             r#"{"b":"\"\n\\","c":"2026-01-20T03:00:59.000120Z"}"#

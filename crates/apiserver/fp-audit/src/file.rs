@@ -1,7 +1,7 @@
-//! The log backend: appends events to a file or to standard output.
+//! The log backend, which appends events to a file or to standard output.
 //!
-//! An event has reached the kernel when `write` returns, so it survives the end of the process.
-//! During an upgrade two servers append to one file, and either may rotate it.
+//! An event has reached the kernel when `write` returns, so it survives a process crash. During an
+//! upgrade, two servers append to the same file, and either may rotate it.
 
 mod backups;
 mod legacy;
@@ -40,9 +40,9 @@ pub struct Log {
 struct OpenFile {
     file: File,
     inode: u64,
-    /// `None` for a pipe or a device, which is never rotated.
+    /// The file size, or `None` for a pipe or a device, which is never rotated.
     bytes: Option<u64>,
-    checked: Instant,
+    checked_at: Instant,
 }
 
 impl Log {
@@ -62,7 +62,7 @@ impl Log {
                 && open.bytes.is_some_and(|n| n > 0 && n + lines.len() as u64 > *bytes_max)
         };
         let mut open = self.open.take().map_or_else(|| OpenFile::open(path), Ok)?;
-        if open.checked.elapsed() >= CHECK_INTERVAL || is_full(&open) {
+        if open.checked_at.elapsed() >= CHECK_INTERVAL || is_full(&open) {
             open = open.refresh(path)?;
         }
         if is_full(&open) {
@@ -78,7 +78,7 @@ impl Log {
 
 #[async_trait]
 impl Backend for Log {
-    /// Writes on the calling thread: handing over to another one costs more than the write.
+    /// Writes on the calling thread, because switching threads would cost more than the write.
     async fn write(&mut self, lines: &[u8]) -> io::Result<()> {
         match self.config.is_legacy {
             true => self.append(legacy::format(lines)?.as_bytes()),
@@ -102,14 +102,16 @@ impl OpenFile {
                 file.write_all(b"\n")?;
             }
         }
-        Ok(Self { file, inode: metadata.ino(), bytes, checked: Instant::now() })
+        Ok(Self { file, inode: metadata.ino(), bytes, checked_at: Instant::now() })
     }
 
     fn refresh(self, path: &Path) -> io::Result<Self> {
         match fs::metadata(path) {
-            Ok(now) if now.ino() == self.inode => {
-                Ok(Self { bytes: self.bytes.map(|_| now.len()), checked: Instant::now(), ..self })
-            }
+            Ok(now) if now.ino() == self.inode => Ok(Self {
+                bytes: self.bytes.map(|_| now.len()),
+                checked_at: Instant::now(),
+                ..self
+            }),
             _ => Self::open(path),
         }
     }

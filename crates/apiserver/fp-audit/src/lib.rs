@@ -1,9 +1,10 @@
-//! Audit logging as in Kubernetes: a policy selects requests, a [`Record`] turns each one into
-//! events, and every [`Sink`] passes the events to its [`Backend`].
+//! Kubernetes-compatible audit logging. A policy selects requests, a [`Record`] turns each request
+//! into events, and every [`Sink`] passes the events to its [`Backend`].
 //!
-//! Invariant: when [`Receipt::wait`] returns, every blocking backend has taken the event, failed
+//! Invariant: when [`Receipt::wait`] returns, every blocking backend has written the event, failed
 //! or timed out.
-//! Deliberately absent: HTTP, flags, what a workspace is.
+//!
+//! This crate is independent of HTTP, flags and workspaces.
 
 mod encode;
 pub mod file;

@@ -28,7 +28,8 @@ pub enum Stage {
 #[error("{0}")]
 pub struct InvalidPolicy(String);
 
-/// Unknown fields are errors: a misspelled condition would make its rule match every request.
+/// An audit policy. Unknown fields are rejected, because a misspelled condition would make its rule
+/// match every request.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct Policy {
@@ -42,9 +43,9 @@ pub struct Policy {
     omit_managed_fields: bool,
 }
 
-/// What the policy asks for one request.
+/// The result of evaluating the policy for a request.
 #[derive(Clone, Copy, Debug)]
-pub struct Detail {
+pub struct RequestAuditConfig {
     pub level: Level,
     pub omit_managed_fields: bool,
     /// One bit for each stage.
@@ -86,7 +87,7 @@ impl Stage {
     }
 }
 
-impl Detail {
+impl RequestAuditConfig {
     pub fn omits(self, stage: Stage) -> bool {
         self.omitted_stages & (1 << stage as u8) != 0
     }
@@ -112,10 +113,10 @@ impl Policy {
     }
 
     /// Applies the first rule that matches. Returns `None` if the request is not recorded.
-    pub fn evaluate(&self, request: &Attributes<'_>) -> Option<Detail> {
+    pub fn evaluate(&self, request: &Attributes<'_>) -> Option<RequestAuditConfig> {
         let rule = self.rules.iter().find(|rule| rule.matches(request))?;
         let omitted = self.omit_stages.iter().chain(&rule.omit_stages);
-        Some(Detail {
+        Some(RequestAuditConfig {
             level: rule.level.filter(|level| *level != Level::None)?,
             omit_managed_fields: rule.omit_managed_fields.unwrap_or(self.omit_managed_fields),
             omitted_stages: omitted.fold(0, |bits, stage| bits | (1 << *stage as u8)),
@@ -177,9 +178,9 @@ impl GroupResources {
         let (resource, subresource) = (request.resource, request.subresource);
         let covers = |pattern: &String| match pattern.split_once('/') {
             None => pattern == "*" || (pattern == resource && subresource.is_empty()),
-            Some(("*", wanted)) => wanted == subresource,
-            Some((wanted, "*")) => wanted == resource,
-            Some(wanted) => wanted == (resource, subresource),
+            Some(("*", expected)) => expected == subresource,
+            Some((expected, "*")) => expected == resource,
+            Some(expected) => expected == (resource, subresource),
         };
         (self.group == request.group || self.group == "*")
             && empty_or_any(&self.resource_names, |name| name == request.name)
@@ -187,14 +188,14 @@ impl GroupResources {
     }
 }
 
-/// Parses and validates the rules one by one, so that an error can say which is wrong.
-fn rules<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<Rule>, D::Error> {
+/// Parses and validates the rules one by one, so that an error can include the rule's index.
+fn rules<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Rule>, D::Error> {
     let parse = |value| {
         let rule: Rule = serde_json::from_value(value).map_err(|error| error.to_string())?;
         rule.validate()?;
         Ok::<_, String>(rule)
     };
-    let values = Vec::deserialize(from)?.into_iter().enumerate();
+    let values = Vec::deserialize(deserializer)?.into_iter().enumerate();
     values
         .map(|(n, value)| {
             parse(value).map_err(|why| D::Error::custom(format!("rules[{n}]: {why}")))
@@ -202,8 +203,8 @@ fn rules<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Vec<Rule>, D::Erro
         .collect()
 }
 
-fn empty_or_any<T>(conditions: &[T], holds: impl FnMut(&T) -> bool) -> bool {
-    conditions.is_empty() || conditions.iter().any(holds)
+fn empty_or_any<T>(conditions: &[T], predicate: impl FnMut(&T) -> bool) -> bool {
+    conditions.is_empty() || conditions.iter().any(predicate)
 }
 
 #[cfg(test)]
@@ -222,7 +223,7 @@ mod tests {
     fn check(conditions: &str, want: &str) {
         let policy = parse(&format!("level: Metadata, {conditions}")).unwrap();
         let alice = User::new("alice", &["devs"]);
-        let path = Attributes::of_path(&alice, None, "get", "/readyz/ping");
+        let path = Attributes::for_path(&alice, None, "get", "/readyz/ping");
         let object =
             Attributes { path: None, resource: "secrets", namespace: "n", name: "a", ..path };
         let status = Attributes { verb: "patch", subresource: "status", ..object };
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_rejected() {
+    fn rejects_invalid_rules() {
         for (rule, want) in [
             ("verbs: [get]", "rules[0]: level is required"),
             ("level: All", "unknown variant `All`"),

@@ -1,4 +1,4 @@
-//! The audit record of one request, from which the event of each stage is written.
+//! Collects the audit data of a request and emits an event for each stage.
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
@@ -10,11 +10,12 @@ use fp_object::{Value, json};
 use prometheus::{IntCounter, register_int_counter};
 use time::OffsetDateTime;
 
-use crate::encode::Json;
-use crate::policy::{Detail, Level, Policy, Stage};
+use crate::encode::JsonWriter;
+use crate::policy::{Level, Policy, RequestAuditConfig, Stage};
 use crate::sink::{Sink, Ticket};
 
-/// Larger objects are left out of their events, and so are deeper ones, at which tools like jq stop.
+/// Larger objects are omitted from events. So are deeply nested objects, which tools like jq cannot
+/// parse.
 pub const OBJECT_BYTES_MAX: usize = 2 << 20;
 const OBJECT_DEPTH_MAX: usize = 100;
 const TRUNCATED: &str = r#","audit.k8s.io/truncated":"true""#;
@@ -39,10 +40,10 @@ pub struct Origin<'a> {
     pub user_agent: &'a str,
 }
 
-/// Each of the buffers holds encoded members, with a comma before every one.
+/// The audit data of one request. Each buffer holds encoded JSON members, each preceded by a comma.
 pub struct Record {
     auditor: Arc<Auditor>,
-    detail: Detail,
+    config: RequestAuditConfig,
     received: OffsetDateTime,
     members: Vec<u8>,
     /// `requestObject` and `responseObject`.
@@ -50,26 +51,28 @@ pub struct Record {
     annotations: Vec<u8>,
     has_response_object: bool,
     is_truncated: bool,
-    /// Anyone can cause such events at any rate, so a sink under pressure drops them first.
+    /// Set for anonymous and throttled requests. Anyone can send those at any rate, so a sink under
+    /// pressure drops their events first.
     is_expendable: bool,
 }
 
-/// Lets a request wait for the blocking backends. If it is dropped, they write the event shortly.
+/// Lets a request wait for the blocking backends. If it is dropped, the event is still written
+/// after a short delay.
 #[derive(Default)]
 pub struct Receipt(Vec<Ticket>);
 
 impl Auditor {
-    /// Starts a record if the policy asks for one. The user of `request` is the caller, before
+    /// Starts a record if the policy selects the request. `request.user` must be the caller before
     /// impersonation.
     pub fn begin(
         self: &Arc<Self>,
         request: &Attributes<'_>,
         origin: &Origin<'_>,
     ) -> Option<Record> {
-        let detail = self.policy.evaluate(request)?;
+        let config = self.policy.evaluate(request)?;
         let mut members = Vec::with_capacity(640);
-        let mut json = Json(&mut members);
-        json.member("level", detail.level.as_str()).member("auditID", origin.id);
+        let mut json = JsonWriter(&mut members);
+        json.member("level", config.level.as_str()).member("auditID", origin.id);
         json.member("requestURI", origin.uri).member("verb", request.verb);
         json.key("user").user(request.user).member("userAgent", origin.user_agent);
         if !origin.source_ips.is_empty() {
@@ -78,7 +81,7 @@ impl Auditor {
         json.key("requestReceivedTimestamp").time(origin.received);
         Some(Record {
             auditor: self.clone(),
-            detail,
+            config,
             received: origin.received,
             members,
             objects: Vec::new(),
@@ -102,31 +105,31 @@ impl Auditor {
 
 impl Record {
     pub fn level(&self) -> Level {
-        self.detail.level
+        self.config.level
     }
 
     pub fn annotate(&mut self, key: &'static str, value: &str) {
-        Json(&mut self.annotations).member(key, value);
+        JsonWriter(&mut self.annotations).member(key, value);
     }
 
     pub fn set_impersonated(&mut self, user: &User) {
-        Json(&mut self.members).key("impersonatedUser").user(user);
+        JsonWriter(&mut self.members).key("impersonatedUser").user(user);
     }
 
-    /// Adds Kubernetes' annotations for the decision, and kcp's for each check. As in kcp, a check
-    /// that passes reports the decision of the ones after it.
+    /// Adds Kubernetes' annotations for the decision and kcp's annotations for each check. As in
+    /// kcp, a check that passes reports the final decision.
     pub fn set_verdict(&mut self, verdict: &Verdict) {
-        let (overall, of_check) = match verdict.decision {
+        let (overall, check_decision) = match verdict.decision {
             Decision::Allow => ("allow", "Allowed"),
             Decision::Deny => ("forbid", "Denied"),
             Decision::NoOpinion => ("forbid", "NoOpinion"),
         };
         self.annotate("authorization.k8s.io/decision", overall);
         self.annotate("authorization.k8s.io/reason", &verdict.reason);
-        let mut json = Json(&mut self.annotations);
+        let mut json = JsonWriter(&mut self.annotations);
         for check in &verdict.checks {
             const PREFIX: &str = ",\"request.auth.kcp.io/";
-            let decision = if check.has_no_opinion { "NoOpinion" } else { of_check };
+            let decision = if check.has_no_opinion { "NoOpinion" } else { check_decision };
             json.raw(PREFIX).raw(check.name).raw("-decision\":").string(decision);
             json.raw(PREFIX).raw(check.name).raw("-reason\":").string(&check.reason);
         }
@@ -151,7 +154,7 @@ impl Record {
     /// Records the response code, and the error if the request failed.
     pub fn set_status(&mut self, code: u16, error: Option<&Status>) {
         self.is_expendable |= code == 429;
-        let mut json = Json(&mut self.members);
+        let mut json = JsonWriter(&mut self.members);
         json.key("responseStatus").raw("{\"metadata\":{}");
         if let Some(error) = error {
             json.member("status", "Failure").member("message", &error.message);
@@ -166,14 +169,14 @@ impl Record {
 
     /// Passes the event of a stage to all sinks, unless the policy omits the stage.
     pub fn emit(&self, stage: Stage, request: &Attributes<'_>) -> Receipt {
-        if self.detail.omits(stage) {
+        if self.config.omits(stage) {
             return Receipt::default();
         }
         EVENTS.inc();
         let at =
             if stage == Stage::RequestReceived { self.received } else { OffsetDateTime::now_utc() };
         let encode = |out: &mut Vec<u8>, with_objects: bool| {
-            let mut json = Json(out);
+            let mut json = JsonWriter(out);
             json.raw(r#"{"kind":"Event","apiVersion":"audit.k8s.io/v1""#);
             json.member("stage", stage.as_str()).raw(&self.members).key("stageTimestamp").time(at);
             if request.path.is_none() {
@@ -202,31 +205,32 @@ impl Record {
     }
 
     fn add_object(&mut self, key: &'static str, mut object: Value) {
-        if self.detail.omit_managed_fields {
+        if self.config.omit_managed_fields {
             let items = object.get_mut("items").and_then(Value::as_array_mut);
             items.into_iter().flatten().for_each(drop_managed_fields);
             drop_managed_fields(&mut object);
         }
-        if json::depth(&object) > OBJECT_DEPTH_MAX || json::length(&object) > OBJECT_BYTES_MAX {
+        if json::depth(&object) > OBJECT_DEPTH_MAX || json::encoded_len(&object) > OBJECT_BYTES_MAX
+        {
             return self.set_truncated();
         }
-        Json(&mut self.objects).key(key).raw(json::to_vec(&object));
+        JsonWriter(&mut self.objects).key(key).raw(json::to_vec(&object));
     }
 }
 
 impl Receipt {
-    /// For reads: stops waiting for busy backends, unless they are strict. At thousands of reads a
-    /// second, a write for each would add a fifth to their cost.
+    /// Stops waiting for busy backends, unless they are strict. This is meant for reads: at
+    /// thousands of reads per second, one audit write per read would add 20% to their cost.
     pub fn skip_busy(&mut self) {
         self.0.retain(|ticket| ticket.is_required || !ticket.is_sink_busy());
     }
 
-    /// Waits for all blocking backends. Returns false if one has a full buffer, or is in strict
-    /// mode and has failed or is late.
-    pub async fn wait(self, patience: Duration) -> bool {
+    /// Waits for all blocking backends. Returns false if a backend's buffer was full, or if a
+    /// strict backend failed or timed out.
+    pub async fn wait(self, timeout: Duration) -> bool {
         let mut may_proceed = true;
         for ticket in self.0 {
-            may_proceed &= tokio::time::timeout(patience, ticket.wait()).await == Ok(true)
+            may_proceed &= tokio::time::timeout(timeout, ticket.wait()).await == Ok(true)
                 || !ticket.is_required;
         }
         may_proceed

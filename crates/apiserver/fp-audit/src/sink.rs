@@ -1,6 +1,6 @@
-//! The buffer in front of a backend, and the task that empties it.
+//! Buffers events and writes them to a backend from a background task.
 //!
-//! Both modes use the buffer. In blocking mode, concurrent requests wait for the same write.
+//! All modes use the buffer. In the blocking modes, concurrent requests wait for the same write.
 
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -13,12 +13,13 @@ use tokio::task::{JoinHandle, yield_now};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::error;
 
-/// Above this, the buffer takes events only without their objects. At twice as much it is full.
+/// Above this size, events are buffered without their objects. At twice this size, the buffer is
+/// full.
 const BUFFER_BYTES: usize = 64 << 20;
-/// Expendable events are dropped once this fraction of the buffer is in use.
+/// Expendable events are dropped once `1 / EXPENDABLE_FACTOR` of the buffer is in use.
 const EXPENDABLE_FACTOR: usize = 4;
 /// The capacity that an emptied buffer keeps.
-const BUFFER_BYTES_KEPT: usize = 1 << 20;
+const RETAINED_CAPACITY_BYTES: usize = 1 << 20;
 /// How long a blocking sink may hold an event that no request waits for.
 const LINGER: Duration = Duration::from_millis(10);
 /// A sink is busy while it writes at least this many events per window.
@@ -56,14 +57,14 @@ pub struct Config {
 pub enum Mode {
     /// A response waits until its event has been written.
     Blocking,
-    /// The same, and a request fails if its first event cannot be written.
+    /// Like `Blocking`, but a request also fails if its first event cannot be written.
     BlockingStrict,
     Batch(Batching),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Batching {
-    /// Further events are dropped.
+    /// The maximum number of buffered events. Further events are dropped.
     pub buffer_size: usize,
     pub max_size: usize,
     pub max_wait: Duration,
@@ -98,7 +99,7 @@ struct Shared {
 #[derive(Default)]
 struct Buffer {
     lines: Vec<u8>,
-    /// Where each line ends.
+    /// The end offset of each line.
     ends: Vec<usize>,
     is_due: bool,
     is_written: Arc<SetOnce<bool>>,
@@ -202,12 +203,12 @@ impl Shared {
         let Batching { max_size, max_wait, throttle_interval, throttle_burst, .. } =
             self.batching();
         let mut taken = Buffer::default();
-        // A token bucket: each batch moves this time on by one interval.
+        // Implements a token bucket. Each batch advances this time by one interval.
         let mut paid_until = Instant::now();
         let (mut n_counted, mut counted_since) = (0, Instant::now());
         loop {
-            self.until(|buffer| buffer.is_due || !buffer.ends.is_empty()).await;
-            let _ = timeout(max_wait, self.until(|buffer| buffer.is_due)).await;
+            self.wait_until(|buffer| buffer.is_due || !buffer.ends.is_empty()).await;
+            let _ = timeout(max_wait, self.wait_until(|buffer| buffer.is_due)).await;
             // Let the requests that are ready to run join this write.
             yield_now().await;
             std::mem::swap(&mut taken, &mut *self.buffer.lock());
@@ -237,8 +238,8 @@ impl Shared {
         }
     }
 
-    async fn until(&self, holds: impl Fn(&Buffer) -> bool) {
-        while !holds(&self.buffer.lock()) {
+    async fn wait_until(&self, predicate: impl Fn(&Buffer) -> bool) {
+        while !predicate(&self.buffer.lock()) {
             self.changed.notified().await;
         }
     }
@@ -265,11 +266,11 @@ impl Buffer {
         })
     }
 
-    /// Wakes the requests that wait, and empties the buffer for its next use.
+    /// Wakes the waiting requests and clears the buffer for reuse.
     fn finish(&mut self, is_written: bool) {
         let _ = std::mem::take(&mut self.is_written).set(is_written);
         self.lines.clear();
-        self.lines.shrink_to(BUFFER_BYTES_KEPT);
+        self.lines.shrink_to(RETAINED_CAPACITY_BYTES);
         self.ends.clear();
         self.is_due = false;
     }

@@ -9,16 +9,16 @@ use futures_util::future::BoxFuture;
 
 use crate::sink::Backend;
 
-/// As in Kubernetes' `DefaultRetryBackoffWithInitialDelay`.
+/// The maximum number of attempts, as in Kubernetes' `DefaultRetryBackoffWithInitialDelay`.
 const ATTEMPTS: i32 = 5;
 const BACKOFF_FACTOR: f64 = 1.5;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Posts JSON and returns the response code.
-pub type Post = Box<dyn Fn(Bytes) -> BoxFuture<'static, io::Result<u16>> + Send>;
+pub type PostFn = Box<dyn Fn(Bytes) -> BoxFuture<'static, io::Result<u16>> + Send>;
 
 pub struct Webhook {
-    pub post: Post,
+    pub post: PostFn,
     pub initial_backoff: Duration,
 }
 
@@ -34,10 +34,11 @@ impl Backend for Webhook {
         let mut n_failed = 0;
         loop {
             let posted = tokio::time::timeout(TIMEOUT, (self.post)(list.clone())).await;
-            let (error, is_temporary) = match posted.unwrap_or_else(|late| Err(late.into())) {
+            let (error, is_temporary) = match posted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 Ok(200..300) => return Ok(()),
-                // One tenant's large events must not take the others in the batch with them.
-                Ok(413) if let Some((first, second)) = halves(lines) => {
+                // Split the batch, so that one tenant's large events do not cause the others to be
+                // lost.
+                Ok(413) if let Some((first, second)) = split_in_half(lines) => {
                     return self.write(first).await.and(self.write(second).await);
                 }
                 Ok(code) => (
@@ -58,7 +59,7 @@ impl Backend for Webhook {
 }
 
 /// Splits two or more lines near the middle.
-fn halves(lines: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_in_half(lines: &[u8]) -> Option<(&[u8], &[u8])> {
     let ends = (1..lines.len()).filter(|&at| lines[at - 1] == b'\n');
     ends.min_by_key(|at| at.abs_diff(lines.len() / 2)).map(|at| lines.split_at(at))
 }

@@ -1,4 +1,4 @@
-//! Who a caller is: hashed admin tokens, the token file, client certificates.
+//! Authenticators for hashed admin tokens, the token file and client certificates.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -8,25 +8,28 @@ use async_trait::async_trait;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-use crate::{AUTHENTICATED, Authenticator, Credentials, Invalid, User};
+use crate::{AUTHENTICATED, Authenticator, Credentials, InvalidCredentials, User};
 
-/// The longest bearer token that is looked at, in bytes.
+/// The maximum length of a bearer token.
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
-/// Hex is not needed: 32 raw bytes.
+/// A raw SHA-256 digest.
 pub type TokenHash = [u8; 32];
 
-/// SHA-256 of a token, as `.admin-token-store` keeps it.
+/// Returns the SHA-256 of a token, as stored in `.admin-token-store`.
 pub fn hash_token(token: &str) -> TokenHash {
     Sha256::digest(token.as_bytes()).into()
 }
 
-/// Tokens known by their hash. Lookups compare in constant time per entry.
+/// Authenticates tokens against a list of hashes, comparing each in constant time.
 pub struct HashedTokens(pub Vec<(TokenHash, User)>);
 
 #[async_trait]
 impl Authenticator for HashedTokens {
-    async fn authenticate(&self, credentials: &Credentials<'_>) -> Result<Option<User>, Invalid> {
+    async fn authenticate(
+        &self,
+        credentials: &Credentials<'_>,
+    ) -> Result<Option<User>, InvalidCredentials> {
         let Some(token) = credentials.token else { return Ok(None) };
         let hash = hash_token(token);
         let found = self.0.iter().fold(None, |found, (known, user)| {
@@ -36,31 +39,32 @@ impl Authenticator for HashedTokens {
     }
 }
 
-/// `--token-auth-file`: CSV of token, user, uid and optional quoted groups.
+/// Authenticates tokens from `--token-auth-file`, a CSV file with the columns token, user, uid and,
+/// optionally, quoted groups.
 pub struct TokenFile(HashMap<TokenHash, User>);
 
-/// Why a token file is refused.
+/// An error loading a token file.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenFileError {
-    #[error("read token file {path}")]
+    #[error("cannot read token file {path}")]
     Read { path: PathBuf, source: std::io::Error },
     #[error("token file {path} line {line}: {why}")]
     Line { path: PathBuf, line: usize, why: &'static str },
 }
 
 impl TokenFile {
-    /// Reads the file once; an empty user name or a line of fewer than three columns is an error.
+    /// Loads a token file. Fails if a line has an unclosed quote or fewer than three columns.
     pub fn load(path: &Path) -> Result<Self, TokenFileError> {
         let text = std::fs::read_to_string(path)
             .map_err(|source| TokenFileError::Read { path: path.to_owned(), source })?;
         let mut users = HashMap::new();
-        for (at, line) in text.lines().enumerate() {
+        for (index, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let fail = |why| TokenFileError::Line { path: path.to_owned(), line: at + 1, why };
-            let columns = csv(line).ok_or_else(|| fail("a quote is not closed"))?;
+            let fail = |why| TokenFileError::Line { path: path.to_owned(), line: index + 1, why };
+            let columns = parse_csv_line(line).ok_or_else(|| fail("a quote is not closed"))?;
             let [token, name, uid, rest @ ..] = columns.as_slice() else {
                 return Err(fail("fewer than three columns (token, user, uid)"));
             };
@@ -80,8 +84,9 @@ impl TokenFile {
     }
 }
 
-/// One CSV line: fields may be quoted, `""` is a quote. `None` when a quote is not closed.
-fn csv(line: &str) -> Option<Vec<String>> {
+/// Splits a CSV line. Fields may be quoted, with `""` as an escaped quote. Returns `None` if a
+/// quote is not closed.
+fn parse_csv_line(line: &str) -> Option<Vec<String>> {
     let mut fields = vec![String::new()];
     let mut chars = line.chars().peekable();
     let mut quoted = false;
@@ -109,36 +114,42 @@ fn add_authenticated(groups: &mut Vec<String>) {
 
 #[async_trait]
 impl Authenticator for TokenFile {
-    async fn authenticate(&self, credentials: &Credentials<'_>) -> Result<Option<User>, Invalid> {
-        // Looked up by hash: the time says nothing about a token that is known.
+    async fn authenticate(
+        &self,
+        credentials: &Credentials<'_>,
+    ) -> Result<Option<User>, InvalidCredentials> {
+        // Looking up the hash keeps the timing from revealing anything about valid tokens.
         Ok(credentials.token.and_then(|t| self.0.get(&hash_token(t))).cloned())
     }
 }
 
-/// Client certificates: the common name is the user, organizations are groups. TLS has verified
-/// the chain before a certificate stands in [`Credentials`].
-pub struct ClientCert;
+/// Authenticates client certificates. The common name becomes the user name and the organizations
+/// become groups. The TLS layer has already verified any certificate in [`Credentials`].
+pub struct CertAuthenticator;
 
 #[async_trait]
-impl Authenticator for ClientCert {
-    async fn authenticate(&self, credentials: &Credentials<'_>) -> Result<Option<User>, Invalid> {
+impl Authenticator for CertAuthenticator {
+    async fn authenticate(
+        &self,
+        credentials: &Credentials<'_>,
+    ) -> Result<Option<User>, InvalidCredentials> {
         let Some(der) = credentials.client_cert else { return Ok(None) };
-        user_of_cert(der).map(Some)
+        user_from_cert(der).map(Some)
     }
 }
 
-/// Organizational values that kube's x509 authenticator reads a uid from.
+/// The subject attribute from which Kubernetes' x509 authenticator reads the uid.
 const UID_OID: &str = "1.3.6.1.4.1.57683.2";
 
-fn user_of_cert(der: &[u8]) -> Result<User, Invalid> {
+fn user_from_cert(der: &[u8]) -> Result<User, InvalidCredentials> {
     let (_, cert) = x509_parser::parse_x509_certificate(der)
-        .map_err(|e| Invalid(format!("certificate: {e}")))?;
+        .map_err(|e| InvalidCredentials(format!("certificate: {e}")))?;
     let subject = cert.subject();
     let text =
         |a: &x509_parser::x509::AttributeTypeAndValue<'_>| a.as_str().ok().map(str::to_owned);
     let name = subject.iter_common_name().filter_map(text).last().unwrap_or_default();
     if name.is_empty() {
-        return Err(Invalid("the certificate names no user (common name)".into()));
+        return Err(InvalidCredentials("the certificate has no common name".into()));
     }
     let mut groups: Vec<String> = subject.iter_organization().filter_map(text).collect();
     add_authenticated(&mut groups);
@@ -150,8 +161,8 @@ fn user_of_cert(der: &[u8]) -> Result<User, Invalid> {
     Ok(User { name, uid, groups, ..User::default() })
 }
 
-/// Asks each in turn. A token that nobody knows is refused; without credentials the caller is
-/// anonymous when that is allowed.
+/// Tries each authenticator in order. Rejects a token that none of them recognizes. A caller
+/// without credentials is anonymous if `anonymous` is set.
 pub struct Chain {
     pub authenticators: Vec<Arc<dyn Authenticator>>,
     pub anonymous: bool,
@@ -159,21 +170,24 @@ pub struct Chain {
 
 #[async_trait]
 impl Authenticator for Chain {
-    async fn authenticate(&self, credentials: &Credentials<'_>) -> Result<Option<User>, Invalid> {
+    async fn authenticate(
+        &self,
+        credentials: &Credentials<'_>,
+    ) -> Result<Option<User>, InvalidCredentials> {
         if credentials.token.is_some_and(|t| t.len() > TOKEN_BYTES_MAX) {
-            return Err(Invalid("the token is too long".into()));
+            return Err(InvalidCredentials("the token is too long".into()));
         }
-        let mut refused = None;
+        let mut last_error = None;
         for authenticator in &self.authenticators {
             match authenticator.authenticate(credentials).await {
                 Ok(Some(user)) => return Ok(Some(user)),
                 Ok(None) => {}
-                Err(error) => refused = Some(error),
+                Err(error) => last_error = Some(error),
             }
         }
-        match (refused, credentials.token) {
+        match (last_error, credentials.token) {
             (Some(error), _) => Err(error),
-            (None, Some(_)) => Err(Invalid("the token is not known".into())),
+            (None, Some(_)) => Err(InvalidCredentials("the token is not known".into())),
             (None, None) if self.anonymous => Ok(Some(User::anonymous())),
             (None, None) => Ok(None),
         }
@@ -185,10 +199,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn csv_lines() {
+    fn parses_csv_lines() {
         let check = |line: &str, want: Option<&[&str]>| {
             assert_eq!(
-                csv(line),
+                parse_csv_line(line),
                 want.map(|w| w.iter().map(|s| (*s).to_owned()).collect()),
                 "{line}"
             );
@@ -199,7 +213,7 @@ mod tests {
         check(r#"t,"u"#, None);
     }
 
-    async fn name(chain: &Chain, token: Option<&str>) -> String {
+    async fn describe_caller(chain: &Chain, token: Option<&str>) -> String {
         let credentials = Credentials { token, client_cert: None };
         match chain.authenticate(&credentials).await {
             Ok(Some(user)) => format!("{} {}", user.name, user.groups.join("+")),
@@ -209,20 +223,20 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tokens() {
+    async fn authenticates_tokens() {
         let user = User::new("kcp-admin", &["system:kcp:admin", AUTHENTICATED]);
         let tokens = HashedTokens(vec![(hash_token("secret"), user)]);
         let mut chain = Chain { authenticators: vec![Arc::new(tokens)], anonymous: true };
         assert_eq!(
-            name(&chain, Some("secret")).await,
+            describe_caller(&chain, Some("secret")).await,
             "kcp-admin system:kcp:admin+system:authenticated"
         );
         assert_eq!(
-            name(&chain, Some("wrong")).await,
+            describe_caller(&chain, Some("wrong")).await,
             "credentials are not valid: the token is not known"
         );
-        assert_eq!(name(&chain, None).await, "system:anonymous system:unauthenticated");
+        assert_eq!(describe_caller(&chain, None).await, "system:anonymous system:unauthenticated");
         chain.anonymous = false;
-        assert_eq!(name(&chain, None).await, "nobody");
+        assert_eq!(describe_caller(&chain, None).await, "nobody");
     }
 }

@@ -1,7 +1,8 @@
-//! Whom a caller counts as in one cluster: scopes, warrants and foreign service accounts.
+//! Computes a caller's effective identities in a cluster, taking scopes, warrants and foreign
+//! service accounts into account.
 //!
-//! Rules: kcp's Kubernetes fork, `pkg/registry/rbac/validation/kcp.go`. A malformed scope or
-//! warrant gives nothing: the caller is then anonymous.
+//! Follows `pkg/registry/rbac/validation/kcp.go` in kcp's Kubernetes fork. A malformed warrant is
+//! ignored, and a malformed scope makes the caller anonymous.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -10,16 +11,17 @@ use fp_base::ClusterName;
 
 use crate::{ANONYMOUS, AUTHENTICATED, UNAUTHENTICATED, User};
 
-/// Extra: JSON users whose rights are added.
+/// The extra that holds JSON-encoded users whose permissions are added to the caller's.
 pub const WARRANT: &str = "authorization.kcp.io/warrant";
-/// Extra: `cluster:a,cluster:b` restricts the caller; several values intersect.
+/// The extra that restricts the caller to certain clusters, as in `cluster:a,cluster:b`. Multiple
+/// values are intersected.
 pub const SCOPES: &str = "authentication.kcp.io/scopes";
-/// Extra: the cluster that an identity belongs to.
+/// The extra that names an identity's home cluster.
 pub const CLUSTER_NAME: &str = "authentication.kcp.io/cluster-name";
 
-/// How deep warrants may nest; deeper ones give nothing.
+/// The maximum nesting depth of warrants. Deeper warrants are ignored.
 const WARRANT_DEPTH_MAX: usize = 8;
-/// How many identities one caller may count as.
+/// The maximum number of effective identities per caller.
 const IDENTITIES_MAX: usize = 64;
 
 const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
@@ -51,7 +53,8 @@ pub fn is_service_account(user: &User) -> bool {
     user.name.starts_with(SERVICE_ACCOUNT)
 }
 
-/// A service account of another cluster. One that names no cluster counts as local.
+/// Returns whether a service account belongs to another cluster. An account without a home cluster
+/// counts as local.
 fn is_foreign(user: &User, cluster: &str) -> bool {
     match extra(user, CLUSTER_NAME) {
         [] => false,
@@ -60,17 +63,18 @@ fn is_foreign(user: &User, cluster: &str) -> bool {
     }
 }
 
-/// The caller counts as itself in `cluster`.
+/// Returns whether the user's identity is valid in `cluster`.
 pub fn in_scope(user: &User, cluster: &str) -> bool {
     if is_service_account(user) && is_foreign(user, cluster) {
         return false;
     }
-    let names_it =
+    let includes_cluster =
         |scopes: &String| scopes.split(',').any(|s| s.strip_prefix("cluster:") == Some(cluster));
-    extra(user, SCOPES).iter().all(names_it)
+    extra(user, SCOPES).iter().all(includes_cluster)
 }
 
-/// `system:cluster:<name>` for each scope that is in force.
+/// Returns a `system:cluster:<name>` group for each cluster in the intersection of the user's
+/// scopes.
 fn cluster_groups(user: &User) -> Vec<String> {
     let Some((first, rest)) = extra(user, SCOPES).split_first() else { return Vec::new() };
     let mut scopes: Vec<&str> = first.split(',').filter(|s| s.starts_with("cluster:")).collect();
@@ -83,32 +87,37 @@ fn cluster_groups(user: &User) -> Vec<String> {
     scopes.iter().map(|scope| format!("system:{scope}")).collect()
 }
 
-/// Everyone the caller counts as in `cluster`: a role binding that fits one of them applies.
+/// Returns the caller's effective identities in `cluster`. A role binding applies if it matches any
+/// of them.
 pub fn users<'a>(user: &'a User, cluster: &ClusterName) -> Vec<Cow<'a, User>> {
     if user.extra.is_empty() && !is_service_account(user) {
         return vec![Cow::Borrowed(user)];
     }
-    let mut found = Found::default();
-    found.add(Cow::Borrowed(user), cluster.as_str(), 0);
-    if found.authenticated {
+    let mut collector = IdentityCollector::default();
+    collector.add(Cow::Borrowed(user), cluster.as_str(), 0);
+    if collector.authenticated {
         let mut groups = vec![AUTHENTICATED.to_owned()];
         groups.extend(cluster_groups(user));
-        found.users.push(Cow::Owned(User { name: ANONYMOUS.into(), groups, ..User::default() }));
+        collector.users.push(Cow::Owned(User {
+            name: ANONYMOUS.into(),
+            groups,
+            ..User::default()
+        }));
     }
-    if found.unauthenticated {
-        found.users.push(Cow::Owned(User::new(ANONYMOUS, &[UNAUTHENTICATED])));
+    if collector.unauthenticated {
+        collector.users.push(Cow::Owned(User::new(ANONYMOUS, &[UNAUTHENTICATED])));
     }
-    found.users
+    collector.users
 }
 
 #[derive(Default)]
-struct Found<'a> {
+struct IdentityCollector<'a> {
     users: Vec<Cow<'a, User>>,
     authenticated: bool,
     unauthenticated: bool,
 }
 
-impl<'a> Found<'a> {
+impl<'a> IdentityCollector<'a> {
     fn add(&mut self, user: Cow<'a, User>, cluster: &str, depth: usize) {
         if depth > WARRANT_DEPTH_MAX || self.users.len() >= IDENTITIES_MAX {
             return;
@@ -139,7 +148,7 @@ impl<'a> Found<'a> {
     }
 }
 
-/// A service account as other clusters may name it.
+/// Returns the identity by which other clusters refer to a service account.
 fn global_service_account(user: &User, home: &str) -> User {
     let rest = user.name.strip_prefix(SERVICE_ACCOUNT).unwrap_or(&user.name);
     let mut groups: Vec<String> =
@@ -153,12 +162,13 @@ fn global_service_account(user: &User, home: &str) -> User {
     }
 }
 
-/// The caller as a maximal permission policy names it: name, groups and warrants prefixed.
+/// Prefixes the user's name, groups and warrants, as required for evaluating a maximal permission
+/// policy.
 pub fn prefixed(user: &User, prefix: &str) -> User {
-    prefixed_to(user, prefix, 0)
+    prefixed_at_depth(user, prefix, 0)
 }
 
-fn prefixed_to(user: &User, prefix: &str, depth: usize) -> User {
+fn prefixed_at_depth(user: &User, prefix: &str, depth: usize) -> User {
     let mut name = format!("{prefix}{}", user.name);
     if is_service_account(user) {
         match extra(user, CLUSTER_NAME) {
@@ -180,22 +190,23 @@ fn prefixed_to(user: &User, prefix: &str, depth: usize) -> User {
     if let Some(warrants) = out.extra.remove(WARRANT)
         && depth < WARRANT_DEPTH_MAX
     {
-        let again = |text: &String| {
+        let prefix_warrant = |text: &String| {
             let parsed = serde_json::from_str::<Warrant>(text).ok()?;
-            Some(warrant(prefixed_to(&parsed.into(), prefix, depth + 1)))
+            Some(warrant(prefixed_at_depth(&parsed.into(), prefix, depth + 1)))
         };
-        out.extra.insert(WARRANT.into(), warrants.iter().filter_map(again).collect());
+        out.extra.insert(WARRANT.into(), warrants.iter().filter_map(prefix_warrant).collect());
     }
     out
 }
 
-/// A value for [`WARRANT`] that adds the permissions of `user`.
+/// Encodes a [`WARRANT`] value that grants the permissions of `user`.
 pub fn warrant(user: User) -> String {
     let User { name, uid, groups, extra, .. } = user;
-    serde_json::to_string(&Warrant { user: name, groups, extra, uid }).expect("it only has strings")
+    serde_json::to_string(&Warrant { user: name, groups, extra, uid })
+        .expect("strings always serialize")
 }
 
-/// The groups of everyone the caller counts as.
+/// Returns whether any of the caller's effective identities is in `group`.
 pub fn in_group(user: &User, cluster: &ClusterName, group: &str) -> bool {
     users(user, cluster).iter().any(|u| u.in_group(group))
 }
@@ -220,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn scopes() {
+    fn out_of_scope_user_is_anonymous() {
         let alice = User::new("alice", &[AUTHENTICATED, "devs"]);
         check(&alice, "one", &["alice system:authenticated+devs"]);
         let scoped = with(alice.clone(), SCOPES, &["cluster:one,cluster:two", "cluster:one"]);
@@ -264,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes() {
+    fn prefixes_name_groups_and_warrants() {
         let user = with(User::new("alice", &["g"]), WARRANT, &[r#"{"user":"bob"}"#]);
         let user = prefixed(&user, "p:");
         assert_eq!((user.name.as_str(), user.groups[0].as_str()), ("p:alice", "p:g"));

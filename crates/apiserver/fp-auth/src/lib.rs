@@ -1,6 +1,6 @@
-//! Who asks, and whether they may: authenticators, RBAC and its index, the authorizer chain.
+//! Authentication and authorization: authenticators, the RBAC index and the authorizer chain.
 //!
-//! Deliberately absent: HTTP types, what a workspace is.
+//! This crate is independent of HTTP and workspaces.
 
 pub mod authenticate;
 pub mod effective;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use fp_base::{ClusterName, ClusterScope};
 
-/// A caller (`authentication/user.Info`).
+/// The identity of a caller (`authentication/user.Info`).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct User {
     pub name: String,
@@ -37,7 +37,7 @@ pub const UNAUTHENTICATED: &str = "system:unauthenticated";
 pub const ANONYMOUS: &str = "system:anonymous";
 
 impl User {
-    /// A caller without credentials.
+    /// Returns the user for a caller without credentials.
     pub fn anonymous() -> Self {
         Self { name: ANONYMOUS.into(), groups: vec![UNAUTHENTICATED.into()], ..Self::default() }
     }
@@ -51,23 +51,25 @@ impl User {
         self.groups.iter().any(|g| g == group)
     }
 
-    /// The length of the groups and extras, which an impersonating caller chooses.
+    /// Returns the combined length of the groups and extras. An impersonating caller controls this
+    /// size.
     pub fn attribute_bytes(&self) -> usize {
         let extras = self.extra.keys().chain(self.extra.values().flatten());
         self.groups.iter().chain(extras).map(String::len).sum()
     }
 
-    /// `system:masters`: may do everything.
+    /// Returns whether the user is in `system:masters`, which grants all permissions.
     pub fn is_master(&self) -> bool {
         self.in_group("system:masters")
     }
 }
 
-/// What is asked (`authorizer.Attributes`). Either `path` is set (non-resource) or `resource` is.
+/// The request to authorize (`authorizer.Attributes`). Non-resource requests set `path`, and all
+/// others set `resource`.
 #[derive(Clone, Debug)]
 pub struct Attributes<'a> {
     pub user: &'a User,
-    /// `None`: the request named no cluster.
+    /// `None` if the request did not specify a cluster.
     pub cluster: Option<&'a ClusterScope>,
     pub verb: &'a str,
     pub group: &'a str,
@@ -77,8 +79,8 @@ pub struct Attributes<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     pub path: Option<&'a str>,
-    /// A SubjectAccessReview that skips what only concerns the request's own cluster (kcp's deep
-    /// SAR).
+    /// Marks a kcp "deep" SubjectAccessReview, which skips the checks for access to the workspace
+    /// itself.
     pub deep: bool,
 }
 
@@ -90,11 +92,11 @@ impl<'a> Attributes<'a> {
         verb: &'a str,
         [group, version, resource]: [&'a str; 3],
     ) -> Self {
-        Self { group, version, resource, path: None, ..Self::of_path(user, cluster, verb, "") }
+        Self { group, version, resource, path: None, ..Self::for_path(user, cluster, verb, "") }
     }
 
-    /// About a path that is no resource's.
-    pub fn of_path(
+    /// Creates the attributes of a non-resource request.
+    pub fn for_path(
         user: &'a User,
         cluster: Option<&'a ClusterScope>,
         verb: &'a str,
@@ -123,13 +125,13 @@ pub enum Decision {
     NoOpinion,
 }
 
-/// A decision and why.
+/// An authorization decision and its reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
     pub decision: Decision,
-    /// For audit, access reviews and the caller's own error text.
+    /// The reason shown in audit events, access reviews and error messages.
     pub reason: String,
-    /// What else may be told to the refused caller; clients that parse the reason never see it.
+    /// Extra advice for a denied caller. It is separate from `reason`, which some clients parse.
     pub hint: &'static str,
     /// The checks that led to the decision, in order. They are for the operator, never the caller.
     pub checks: Vec<Check>,
@@ -182,11 +184,12 @@ impl Verdict {
 #[async_trait]
 pub trait Authorizer: Send + Sync + 'static {
     async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict;
-    /// The rules that hold for `user` in `cluster` and `namespace` (SelfSubjectRulesReview).
+    /// Returns the rules that apply to `user` in `cluster` and `namespace`, for a
+    /// SelfSubjectRulesReview.
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules;
 }
 
-/// Answer of [`Authorizer::rules`].
+/// The result of [`Authorizer::rules`].
 #[derive(Clone, Debug, Default)]
 pub struct Rules {
     pub rules: Vec<PolicyRule>,
@@ -206,22 +209,26 @@ pub struct PolicyRule {
     pub non_resource_urls: Vec<String>,
 }
 
-/// What an authenticator sees of a request.
+/// The credentials presented with a request.
 #[derive(Clone, Debug, Default)]
 pub struct Credentials<'a> {
     /// The bearer token, without its prefix.
     pub token: Option<&'a str>,
-    /// The client certificate that TLS has verified against the client CA, DER.
+    /// The DER-encoded client certificate, already verified against the client CA.
     pub client_cert: Option<&'a [u8]>,
 }
 
-/// `Ok(None)`: nothing this authenticator knows; `Err`: presented and wrong.
+/// Maps credentials to a user. Returns `Ok(None)` if it does not recognize the credentials, and an
+/// error if they are invalid.
 #[async_trait]
 pub trait Authenticator: Send + Sync + 'static {
-    async fn authenticate(&self, credentials: &Credentials<'_>) -> Result<Option<User>, Invalid>;
+    async fn authenticate(
+        &self,
+        credentials: &Credentials<'_>,
+    ) -> Result<Option<User>, InvalidCredentials>;
 }
 
-/// Credentials that were presented and are wrong: 401.
+/// The presented credentials are invalid. Results in a 401.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("credentials are not valid: {0}")]
-pub struct Invalid(pub String);
+pub struct InvalidCredentials(pub String);

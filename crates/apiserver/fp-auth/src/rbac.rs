@@ -1,7 +1,7 @@
-//! RBAC: roles and bindings of every cluster, indexed from the informer, and who may do what.
+//! Indexes the RBAC roles and bindings of all clusters and evaluates requests against them.
 //!
-//! A workspace costs its bindings here, parsed; equal strings and rule lists are not shared, since
-//! a fresh workspace has one binding.
+//! The index holds a parsed copy of each workspace's roles and bindings. Equal strings and rule
+//! lists are not deduplicated, because a new workspace only has one binding.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
@@ -17,16 +17,16 @@ use crate::{Attributes, PolicyRule, User, rules};
 
 /// The four kinds of `rbac.authorization.k8s.io`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum RbacKind {
     Role,
     ClusterRole,
     RoleBinding,
     ClusterRoleBinding,
 }
 
-impl Kind {
-    /// By resource name, `roles`, ...
-    pub fn of(resource: &str) -> Option<Self> {
+impl RbacKind {
+    /// Returns the kind for a resource name such as `roles`.
+    pub fn from_resource(resource: &str) -> Option<Self> {
         Some(match resource {
             "roles" => Self::Role,
             "clusterroles" => Self::ClusterRole,
@@ -41,7 +41,7 @@ impl Kind {
 enum Subject {
     User(Box<str>),
     Group(Box<str>),
-    /// Namespace (empty: the binding's own) and name.
+    /// The namespace and name. An empty namespace means the binding's namespace.
     ServiceAccount(Box<str>, Box<str>),
 }
 
@@ -49,7 +49,7 @@ enum Subject {
 struct Binding {
     name: Arc<str>,
     subjects: Box<[Subject]>,
-    /// What it costs to compare the subjects with one user.
+    /// The cost of matching the subjects against one user.
     steps: usize,
     cluster_role: bool,
     role: Box<str>,
@@ -57,21 +57,23 @@ struct Binding {
 
 type RuleList = Arc<[PolicyRule]>;
 
-/// Objects by name. A clone costs nothing: requests search one while another changes.
+/// A persistent map keyed by name. Clones are cheap, so requests can search a snapshot while the
+/// index is updated.
 type ByName<T> = RedBlackTreeMapSync<Arc<str>, T>;
 
 #[derive(Clone, Default)]
 struct ClusterRbac {
     cluster_roles: ByName<RuleList>,
     cluster_bindings: ByName<Arc<Binding>>,
-    /// By namespace.
+    /// Keyed by namespace, then by name.
     roles: ByName<ByName<RuleList>>,
     bindings: ByName<ByName<Arc<Binding>>>,
     /// Built on first use, and dropped by every change.
     flat: OnceLock<Box<[FlatBinding]>>,
 }
 
-/// A ClusterRoleBinding of a system cluster. Every request searches those twice.
+/// A ClusterRoleBinding in a system cluster, preprocessed because every request searches these
+/// bindings twice.
 #[derive(Clone)]
 struct FlatBinding {
     /// The [`name_bit`] of each subject, which rules out most bindings without comparing strings.
@@ -102,7 +104,8 @@ impl ClusterRbac {
     }
 }
 
-/// The index. Written by an informer observer, so that it is never behind what a reader sees.
+/// The RBAC index. An informer observer updates it, so it never lags behind the objects that
+/// clients can read.
 #[derive(Default)]
 pub struct Rbac {
     /// Readers release the lock before they search a cluster's part, because tenants can make it
@@ -110,76 +113,82 @@ pub struct Rbac {
     clusters: RwLock<HashMap<ClusterName, Arc<ClusterRbac>>>,
 }
 
-/// How many verbs, resources and other strings the result of [`Rbac::rules`] has at most. A role
-/// can have 30,000 rules, and a user any number of roles.
-const RULE_TEXTS_MAX: usize = 100_000;
-/// How many subjects, and strings of rules, one visit reads. Bindings after that grant nothing.
+/// The maximum number of verbs, resources and other strings that [`Rbac::rules`] returns. A role
+/// can have 30,000 rules, and a user can have any number of roles.
+const RULE_STRINGS_MAX: usize = 100_000;
+/// The maximum number of subjects and rule strings that [`Rbac::visit`] examines. Bindings beyond
+/// this limit grant nothing.
 const STEPS_MAX: usize = 1_000_000;
-/// After this many steps, a role is visited once, however often it is bound.
-const STEPS_REPEATED_MAX: usize = 1000;
+/// After this many steps, roles that are bound repeatedly are only visited once.
+const DEDUP_AFTER_STEPS: usize = 1000;
 const SERVICE_ACCOUNT_BIT: u128 = 1 << 127;
 const NAME_BYTES_PER_STEP: usize = 32;
-/// Users with more groups than this get a set to look them up in.
+/// Above this many groups, we use a hash set instead of a linear search.
 const GROUPS_SEARCHED_MAX: usize = 32;
 
-/// Whose bindings count and where their ClusterRoles are looked up, in order.
+/// The cluster whose bindings apply, and the clusters to search, in order, for the ClusterRoles
+/// that they reference.
 #[derive(Clone, Copy)]
-pub struct Sources<'a> {
+pub struct RuleSources<'a> {
     pub bindings: &'a ClusterName,
     pub roles: &'a [&'a ClusterName],
 }
 
 impl Rbac {
-    /// Takes in an object of one of the four kinds; `None` is a delete.
-    pub fn apply(&self, kind: Kind, key: &ObjectKey, entry: Option<&Entry>) {
-        // Tenants can make these large, and every request needs the lock.
+    /// Adds or updates an RBAC object, or removes it if `entry` is `None`.
+    pub fn apply(&self, kind: RbacKind, key: &ObjectKey, entry: Option<&Entry>) {
+        // Parse before locking. Tenants can make these objects large, and every request needs the
+        // lock.
         let object = entry.map(Entry::object);
         let (rules, binding) = match kind {
-            Kind::ClusterRole | Kind::Role => (object.as_ref().map(rule_list), None),
-            _ => (None, object.and_then(|object| binding(key.name.clone(), &object)).map(Arc::new)),
+            RbacKind::ClusterRole | RbacKind::Role => (object.as_ref().map(parse_rules), None),
+            _ => (
+                None,
+                object.and_then(|object| parse_binding(key.name.clone(), &object)).map(Arc::new),
+            ),
         };
         let mut clusters = self.clusters.write();
         let cluster = Arc::make_mut(clusters.entry(key.cluster.clone()).or_default());
         cluster.flat.take();
         match kind {
-            Kind::ClusterRole => set(&mut cluster.cluster_roles, &key.name, rules),
-            Kind::Role => set_below(&mut cluster.roles, key, rules),
-            Kind::ClusterRoleBinding => set(&mut cluster.cluster_bindings, &key.name, binding),
-            Kind::RoleBinding => set_below(&mut cluster.bindings, key, binding),
+            RbacKind::ClusterRole => set(&mut cluster.cluster_roles, &key.name, rules),
+            RbacKind::Role => set_namespaced(&mut cluster.roles, key, rules),
+            RbacKind::ClusterRoleBinding => set(&mut cluster.cluster_bindings, &key.name, binding),
+            RbacKind::RoleBinding => set_namespaced(&mut cluster.bindings, key, binding),
         }
         if cluster.is_empty() {
             clusters.remove(&key.cluster);
         }
     }
 
-    /// Visits every rule that applies to `user`, with the binding's description, until `visit`
-    /// answers false.
+    /// Calls `visit` for every rule that applies to `user` until it returns false. Its first
+    /// argument lazily describes the binding.
     pub fn visit(
         &self,
-        sources: Sources<'_>,
+        sources: RuleSources<'_>,
         user: &User,
-        at: &ClusterName,
+        request_cluster: &ClusterName,
         namespace: &str,
         visit: &mut dyn FnMut(&dyn Fn() -> String, &PolicyRule) -> bool,
     ) {
-        let (own, roles): (_, Vec<Arc<ClusterRbac>>) = {
+        let (local, roles): (_, Vec<Arc<ClusterRbac>>) = {
             let clusters = self.clusters.read();
-            let Some(own) = clusters.get(sources.bindings) else { return };
+            let Some(local) = clusters.get(sources.bindings) else { return };
             let roles = sources.roles.iter().filter_map(|cluster| clusters.get(*cluster).cloned());
-            (own.clone(), roles.collect())
+            (local.clone(), roles.collect())
         };
         let cluster_role = |name: &str| roles.iter().find_map(|c| c.cluster_roles.get(name));
-        let users = effective::users(user, at);
+        let users = effective::users(user, request_cluster);
         let groups = users.iter().flat_map(|user| &user.groups).map(String::as_str);
         let many_groups: Option<HashSet<&str>> =
             (groups.clone().nth(GROUPS_SEARCHED_MAX).is_some()).then(|| groups.collect());
-        let namespaced = own.bindings.get(namespace).into_iter().flat_map(|all| all.values());
+        let namespaced = local.bindings.get(namespace).into_iter().flat_map(|all| all.values());
         let is_flat = sources.bindings.is_system() && sources.roles == [sources.bindings];
         let user_bits = users.iter().fold(0, |bits, user| bits | user_bits(user));
-        let flat = if is_flat { own.flat() } else { &[] }
+        let flat = if is_flat { local.flat() } else { &[] }
             .iter()
             .filter(|flat| flat.subject_bits & user_bits != 0);
-        let tree = (!is_flat).then(|| own.cluster_bindings.values()).into_iter().flatten();
+        let tree = (!is_flat).then(|| local.cluster_bindings.values()).into_iter().flatten();
         let all = flat
             .map(|flat| (&flat.binding, "", flat.rules.as_ref()))
             .chain(tree.map(|binding| (binding, "", None)))
@@ -190,26 +199,26 @@ impl Rbac {
             if steps > STEPS_MAX {
                 return;
             }
-            let fits = |subject: &Subject| match (subject, &many_groups) {
+            let matches_user = |subject: &Subject| match (subject, &many_groups) {
                 (Subject::Group(name), Some(groups)) => groups.contains(&**name),
                 _ => users.iter().any(|user| applies(subject, user, namespace)),
             };
-            if !binding.subjects.iter().any(fits) {
+            if !binding.subjects.iter().any(matches_user) {
                 continue;
             }
             let rules = if binding.cluster_role {
                 known_rules.or_else(|| cluster_role(&binding.role))
             } else {
-                own.roles.get(namespace).and_then(|roles| roles.get(&*binding.role))
+                local.roles.get(namespace).and_then(|roles| roles.get(&*binding.role))
             };
-            if steps > STEPS_REPEATED_MAX
+            if steps > DEDUP_AFTER_STEPS
                 && rules.is_some_and(|rules| !seen.insert(Arc::as_ptr(rules)))
             {
                 continue;
             }
             let describe = || describe(binding, namespace);
             for rule in rules.map(|r| r.iter()).into_iter().flatten() {
-                steps += rules::n_texts(rule);
+                steps += rules::n_strings(rule);
                 if !visit(&describe, rule) {
                     return;
                 }
@@ -217,53 +226,64 @@ impl Rbac {
         }
     }
 
-    /// Why the request is allowed, or `None`.
+    /// Returns the reason why the request is allowed, or `None` if no rule allows it.
     pub fn allowed_by(
         &self,
-        sources: Sources<'_>,
-        at: &ClusterName,
-        asked: &Attributes<'_>,
+        sources: RuleSources<'_>,
+        request_cluster: &ClusterName,
+        request: &Attributes<'_>,
     ) -> Option<String> {
         let mut reason = None;
-        self.visit(sources, asked.user, at, asked.namespace, &mut |describe, rule| {
-            if rules::allows(rule, asked) {
-                reason = Some(["RBAC: allowed by ", &describe()].concat());
-            }
-            reason.is_none()
-        });
+        self.visit(
+            sources,
+            request.user,
+            request_cluster,
+            request.namespace,
+            &mut |describe, rule| {
+                if rules::allows(rule, request) {
+                    reason = Some(["RBAC: allowed by ", &describe()].concat());
+                }
+                reason.is_none()
+            },
+        );
         reason
     }
 
     /// Like [`Rbac::allowed_by`], without the cost of describing the binding.
-    pub fn allows(&self, sources: Sources<'_>, at: &ClusterName, asked: &Attributes<'_>) -> bool {
+    pub fn allows(
+        &self,
+        sources: RuleSources<'_>,
+        request_cluster: &ClusterName,
+        request: &Attributes<'_>,
+    ) -> bool {
         let mut is_allowed = false;
-        self.visit(sources, asked.user, at, asked.namespace, &mut |_, rule| {
-            is_allowed |= rules::allows(rule, asked);
+        self.visit(sources, request.user, request_cluster, request.namespace, &mut |_, rule| {
+            is_allowed |= rules::allows(rule, request);
             !is_allowed
         });
         is_allowed
     }
 
-    /// The rules that apply to `user`, and whether these are all.
+    /// Returns the rules that apply to `user`, and whether the list is complete.
     pub fn rules(
         &self,
-        sources: Sources<'_>,
+        sources: RuleSources<'_>,
         user: &User,
-        at: &ClusterName,
+        request_cluster: &ClusterName,
         namespace: &str,
     ) -> (Vec<PolicyRule>, bool) {
-        let (mut out, mut n_texts) = (Vec::new(), 0);
-        self.visit(sources, user, at, namespace, &mut |_, rule| {
-            n_texts += rules::n_texts(rule);
-            if n_texts <= RULE_TEXTS_MAX {
+        let (mut out, mut n_strings) = (Vec::new(), 0);
+        self.visit(sources, user, request_cluster, namespace, &mut |_, rule| {
+            n_strings += rules::n_strings(rule);
+            if n_strings <= RULE_STRINGS_MAX {
                 out.push(rule.clone());
             }
-            n_texts <= RULE_TEXTS_MAX
+            n_strings <= RULE_STRINGS_MAX
         });
-        (out, n_texts <= RULE_TEXTS_MAX)
+        (out, n_strings <= RULE_STRINGS_MAX)
     }
 
-    /// The rules of a ClusterRole, looked up in `clusters` in order.
+    /// Returns the rules of a ClusterRole, searching `clusters` in order.
     pub fn cluster_role(&self, clusters: &[&ClusterName], name: &str) -> Option<Arc<[PolicyRule]>> {
         let all = self.clusters.read();
         clusters.iter().find_map(|c| all.get(*c)?.cluster_roles.get(name)).cloned()
@@ -286,18 +306,18 @@ fn set<T>(all: &mut ByName<T>, name: &Arc<str>, value: Option<T>) {
     }
 }
 
-fn set_below<T>(all: &mut ByName<ByName<T>>, key: &ObjectKey, value: Option<T>) {
-    let mut below = all.get(&key.namespace).cloned().unwrap_or_default();
-    set(&mut below, &key.name, value);
-    set(all, &key.namespace, Some(below).filter(|below| !below.is_empty()));
+fn set_namespaced<T>(all: &mut ByName<ByName<T>>, key: &ObjectKey, value: Option<T>) {
+    let mut in_namespace = all.get(&key.namespace).cloned().unwrap_or_default();
+    set(&mut in_namespace, &key.name, value);
+    set(all, &key.namespace, Some(in_namespace).filter(|in_namespace| !in_namespace.is_empty()));
 }
 
-fn rule_list(role: &Object) -> RuleList {
+fn parse_rules(role: &Object) -> RuleList {
     let rules = role.get("rules").cloned().unwrap_or_default();
     serde_json::from_value::<Vec<PolicyRule>>(rules).unwrap_or_default().into()
 }
 
-fn binding(name: Arc<str>, object: &Object) -> Option<Binding> {
+fn parse_binding(name: Arc<str>, object: &Object) -> Option<Binding> {
     let text =
         |value: &Value, key: &str| value.get(key).and_then(Value::as_str).unwrap_or("").to_owned();
     let role = object.get("roleRef")?;
@@ -321,26 +341,27 @@ fn binding(name: Arc<str>, object: &Object) -> Option<Binding> {
     })
 }
 
-/// A very cheap hash of a user or group name, as one bit.
+/// Cheaply hashes a user or group name to a single bit.
 fn name_bit(name: &str) -> u128 {
     1 << ((name.len() * 31 + usize::from(name.bytes().next_back().unwrap_or(0))) % 127)
 }
 
-/// The bits of all subjects that can match a user.
+/// Returns the bits of all subjects that can match a user.
 fn user_bits(user: &User) -> u128 {
-    let of_kind = if effective::is_service_account(user) { SERVICE_ACCOUNT_BIT } else { 0 };
-    user.groups.iter().fold(of_kind | name_bit(&user.name), |bits, group| bits | name_bit(group))
+    let kind_bit = if effective::is_service_account(user) { SERVICE_ACCOUNT_BIT } else { 0 };
+    user.groups.iter().fold(kind_bit | name_bit(&user.name), |bits, group| bits | name_bit(group))
 }
 
 fn applies(subject: &Subject, user: &User, namespace: &str) -> bool {
     match subject {
         Subject::User(name) => user.name == **name,
         Subject::Group(name) => user.in_group(name),
-        Subject::ServiceAccount(of, name) => {
-            let of = if of.is_empty() { namespace } else { of };
+        Subject::ServiceAccount(account_namespace, name) => {
+            let account_namespace =
+                if account_namespace.is_empty() { namespace } else { account_namespace };
             let parts =
                 user.name.strip_prefix("system:serviceaccount:").and_then(|r| r.split_once(':'));
-            !of.is_empty() && parts == Some((of, name))
+            !account_namespace.is_empty() && parts == Some((account_namespace, name))
         }
     }
 }
@@ -374,10 +395,10 @@ mod tests {
             Box::default(),
             false,
         );
-        rbac.apply(Kind::of(resource).unwrap(), &key, Some(&entry));
+        rbac.apply(RbacKind::from_resource(resource).unwrap(), &key, Some(&entry));
     }
 
-    fn world() -> Rbac {
+    fn fixture() -> Rbac {
         let rbac = Rbac::default();
         let reader = r#"{"rules":[{"verbs":["get"],"apiGroups":[""],"resources":["configmaps"]}]}"#;
         put(
@@ -409,19 +430,19 @@ mod tests {
     }
 
     fn check(rbac: &Rbac, user: &User, cluster: &str, verb: &str, namespace: &str, want: &str) {
-        let (own, admin) = (ClusterName::parse(cluster).unwrap(), ClusterName::system("admin"));
-        let scope = ClusterScope::One(own.clone());
-        let asked = Attributes {
+        let (local, admin) = (ClusterName::parse(cluster).unwrap(), ClusterName::system("admin"));
+        let scope = ClusterScope::One(local.clone());
+        let request = Attributes {
             namespace,
             ..Attributes::for_resource(user, Some(&scope), verb, ["", "v1", "configmaps"])
         };
-        let sources = Sources { bindings: &own, roles: &[&own, &admin] };
-        assert_eq!(rbac.allowed_by(sources, &own, &asked).unwrap_or_default(), want);
+        let sources = RuleSources { bindings: &local, roles: &[&local, &admin] };
+        assert_eq!(rbac.allowed_by(sources, &local, &request).unwrap_or_default(), want);
     }
 
     #[test]
-    fn bindings() {
-        let rbac = world();
+    fn allows_only_bound_subjects() {
+        let rbac = fixture();
         let alice = User::new("alice", &["system:authenticated"]);
         let admin = r#"RBAC: allowed by ClusterRoleBinding "workspace-admin" of ClusterRole "cluster-admin""#;
         check(&rbac, &alice, "one", "delete", "ns", admin);
@@ -435,8 +456,8 @@ mod tests {
     }
 
     #[test]
-    fn deletes_leave_nothing() {
-        let rbac = world();
+    fn removes_empty_clusters() {
+        let rbac = fixture();
         for (cluster, namespace, resource, name) in [
             ("system:admin", "", "clusterroles", "cluster-admin"),
             ("one", "", "clusterrolebindings", "workspace-admin"),
@@ -445,7 +466,7 @@ mod tests {
         ] {
             let cluster = ClusterName::parse(cluster).unwrap();
             let key = ObjectKey { cluster, namespace: namespace.into(), name: name.into() };
-            rbac.apply(Kind::of(resource).unwrap(), &key, None);
+            rbac.apply(RbacKind::from_resource(resource).unwrap(), &key, None);
         }
         assert!(rbac.clusters.read().is_empty());
     }

@@ -1,29 +1,29 @@
-//! Whether one RBAC rule allows one request, and whether rules cover other rules.
+//! Matches RBAC rules against requests and against other rules.
 //!
-//! Source: Kubernetes' `pkg/apis/rbac/v1/evaluation_helpers.go` and
+//! Sources: Kubernetes' `pkg/apis/rbac/v1/evaluation_helpers.go` and
 //! `component-helpers/auth/rbac/validation/policy_comparator.go`.
 
 use crate::{Attributes, PolicyRule};
 
-fn has(list: &[String], item: &str) -> bool {
+fn contains_or_wildcard(list: &[String], item: &str) -> bool {
     list.iter().any(|x| x == "*" || x == item)
 }
 
-/// True when the rule allows the request.
-pub fn allows(rule: &PolicyRule, asked: &Attributes<'_>) -> bool {
-    if !has(&rule.verbs, asked.verb) {
+/// Returns whether the rule allows the request.
+pub fn allows(rule: &PolicyRule, request: &Attributes<'_>) -> bool {
+    if !contains_or_wildcard(&rule.verbs, request.verb) {
         return false;
     }
-    match asked.path {
+    match request.path {
         Some(path) => rule.non_resource_urls.iter().any(|url| covers_url(url, path)),
         None => {
-            has(&rule.api_groups, asked.group)
+            contains_or_wildcard(&rule.api_groups, request.group)
                 && rule
                     .resources
                     .iter()
-                    .any(|r| covers_resource(r, asked.resource, asked.subresource))
+                    .any(|r| covers_resource(r, request.resource, request.subresource))
                 && (rule.resource_names.is_empty()
-                    || rule.resource_names.iter().any(|n| n == asked.name))
+                    || rule.resource_names.iter().any(|n| n == request.name))
         }
     }
 }
@@ -45,30 +45,30 @@ fn covers_resource(rule: &str, resource: &str, subresource: &str) -> bool {
     }
 }
 
-/// How many parts [`uncovered`] looks at, and how many texts it compares with them. A rule of 100
-/// verbs, groups, resources and names each has 100 million parts.
-const PARTS_MAX: usize = 100_000;
-const COMPARED_MAX: usize = 20_000_000;
-/// How many parts it returns at most.
+/// Limits on the number of subrules that [`uncovered`] checks and on its string comparisons. A rule
+/// with 100 verbs, 100 groups, 100 resources and 100 names has 100 million subrules.
+const SUBRULES_MAX: usize = 100_000;
+const COMPARISONS_MAX: usize = 20_000_000;
+/// [`uncovered`] stops once it has found this many subrules.
 const UNCOVERED_MAX: usize = 1000;
 
-/// The parts of `wanted` that `held` does not cover, one verb, group and resource each. If there
-/// are very many, returns only some of them.
-pub fn uncovered(held: &[PolicyRule], wanted: &[PolicyRule]) -> Vec<PolicyRule> {
+/// Returns the subrules of `requested` that `held` does not cover, each with a single verb, group
+/// and resource. A very long result is truncated.
+pub fn uncovered(held: &[PolicyRule], requested: &[PolicyRule]) -> Vec<PolicyRule> {
     let has_resources = held.iter().any(grants_all_resources);
     let has_urls = held.iter().any(grants_all_urls);
-    let wanted = wanted.iter().filter(|rule| {
+    let requested = requested.iter().filter(|rule| {
         !(has_resources || rule.resources.is_empty())
             || !(has_urls || rule.non_resource_urls.is_empty())
     });
-    let n_held = held.iter().map(n_texts).sum::<usize>().max(1);
-    let mut n_left = PARTS_MAX.min(COMPARED_MAX / n_held);
+    let n_held = held.iter().map(n_strings).sum::<usize>().max(1);
+    let mut n_left = SUBRULES_MAX.min(COMPARISONS_MAX / n_held);
     let mut out = Vec::new();
-    for part in wanted.flat_map(parts) {
-        // Treat parts beyond the limits as not covered.
+    for subrule in requested.flat_map(subrules) {
+        // Treat subrules beyond the limits as not covered.
         let is_last = n_left == 0 || out.len() == UNCOVERED_MAX;
-        if is_last || !held.iter().any(|h| covers(h, &part)) {
-            out.push(part);
+        if is_last || !held.iter().any(|h| covers(h, &subrule)) {
+            out.push(subrule);
         }
         if is_last {
             break;
@@ -91,15 +91,15 @@ fn has_star(list: &[String]) -> bool {
     list.iter().any(|item| item == "*")
 }
 
-/// How many verbs, groups, resources, names and URLs a rule has.
-pub fn n_texts(rule: &PolicyRule) -> usize {
+/// Counts the verbs, groups, resources, names and URLs in a rule.
+pub fn n_strings(rule: &PolicyRule) -> usize {
     let PolicyRule { verbs, api_groups, resources, resource_names, non_resource_urls } = rule;
     let lists = [verbs, api_groups, resources, resource_names, non_resource_urls];
     lists.iter().map(|list| list.len()).sum()
 }
 
-/// A rule as rules of one verb and one object each.
-fn parts(rule: &PolicyRule) -> impl Iterator<Item = PolicyRule> + '_ {
+/// Breaks a rule down into subrules with one verb and one resource or URL each.
+fn subrules(rule: &PolicyRule) -> impl Iterator<Item = PolicyRule> + '_ {
     let one = |text: &String| vec![text.clone()];
     rule.verbs.iter().flat_map(move |verb| {
         let resources = rule.api_groups.iter().flat_map(move |group| {
@@ -124,24 +124,24 @@ fn parts(rule: &PolicyRule) -> impl Iterator<Item = PolicyRule> + '_ {
     })
 }
 
-/// `held` covers `wanted`, one of [`parts`].
-fn covers(held: &PolicyRule, wanted: &PolicyRule) -> bool {
-    if !has(&held.verbs, &wanted.verbs[0]) {
+/// Returns whether `held` covers `requested`, which must come from [`subrules`].
+fn covers(held: &PolicyRule, requested: &PolicyRule) -> bool {
+    if !contains_or_wildcard(&held.verbs, &requested.verbs[0]) {
         return false;
     }
-    if let Some(url) = wanted.non_resource_urls.first() {
+    if let Some(url) = requested.non_resource_urls.first() {
         return held.non_resource_urls.iter().any(|h| covers_url(h, url));
     }
-    let (group, resource) = (&wanted.api_groups[0], &wanted.resources[0]);
+    let (group, resource) = (&requested.api_groups[0], &requested.resources[0]);
     let resource_held = held.resources.iter().any(|h| {
         h == "*"
             || h == resource
             || matches!((h.strip_prefix("*/"), resource.split_once('/')), (Some(a), Some((_, b))) if a == b)
     });
-    has(&held.api_groups, group)
+    contains_or_wildcard(&held.api_groups, group)
         && resource_held
         && (held.resource_names.is_empty()
-            || wanted.resource_names.first().is_some_and(|n| held.resource_names.contains(n)))
+            || requested.resource_names.first().is_some_and(|n| held.resource_names.contains(n)))
 }
 
 #[cfg(test)]
@@ -161,16 +161,16 @@ mod tests {
     }
 
     #[test]
-    fn resources() {
+    fn matches_resources() {
         let user = User::default();
         let check =
             |rule: &PolicyRule, verb: &str, group: &str, resource: &str, sub: &str, name: &str| {
-                let asked = Attributes {
+                let request = Attributes {
                     subresource: sub,
                     name,
                     ..Attributes::for_resource(&user, None, verb, [group, "v1", resource])
                 };
-                allows(rule, &asked)
+                allows(rule, &request)
             };
         let reader = rule("get,list", "", "configmaps", "-");
         assert!(check(&reader, "get", "", "configmaps", "", "a"));
@@ -185,19 +185,19 @@ mod tests {
     }
 
     #[test]
-    fn rules_with_many_parts() {
+    fn limits_work_on_huge_rules() {
         let many: Vec<String> = (0..200).map(|n| format!("x{n}")).collect();
         let many = many.join(",");
-        let wanted = [rule(&many, &many, &many, &many)];
-        let missing = uncovered(&[rule("get", "", "configmaps", "-")], &wanted);
+        let requested = [rule(&many, &many, &many, &many)];
+        let missing = uncovered(&[rule("get", "", "configmaps", "-")], &requested);
         assert_eq!(missing.len(), UNCOVERED_MAX + 1);
-        // What is looked at is covered, but not all is looked at.
-        assert_eq!(uncovered(&[rule(&many, &many, &many, "-")], &wanted).len(), 1);
-        assert!(uncovered(&[rule("*", "*", "*", "-")], &wanted).is_empty());
+        // Every checked subrule is covered, but the limit is reached before all are checked.
+        assert_eq!(uncovered(&[rule(&many, &many, &many, "-")], &requested).len(), 1);
+        assert!(uncovered(&[rule("*", "*", "*", "-")], &requested).is_empty());
     }
 
     #[test]
-    fn escalation() {
+    fn finds_uncovered_rules() {
         let held = [rule("get,list", "", "configmaps,secrets", "-")];
         let more = rule("get,delete", "", "configmaps", "-");
         assert_eq!(uncovered(&held, &[more]), [rule("delete", "", "configmaps", "-")]);

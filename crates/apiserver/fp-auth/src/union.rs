@@ -1,4 +1,4 @@
-//! Authorizers that need no RBAC, and the one that asks several in turn.
+//! The union authorizer and the simple authorizers that do not use RBAC.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use fp_base::ClusterScope;
 
 use crate::{Attributes, Authorizer, Decision, PolicyRule, Rules, User, Verdict};
 
-/// Asks each in turn; the first that allows or denies decides.
+/// Runs authorizers in order until one allows or denies the request.
 pub struct Union(pub Vec<Arc<dyn Authorizer>>);
 
 #[async_trait]
@@ -34,15 +34,15 @@ impl Authorizer for Union {
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {
         let mut all = Rules::default();
         for authorizer in &self.0 {
-            let mut some = authorizer.rules(user, cluster, namespace).await;
-            all.rules.append(&mut some.rules);
-            all.incomplete = all.incomplete.or(some.incomplete);
+            let mut partial = authorizer.rules(user, cluster, namespace).await;
+            all.rules.append(&mut partial.rules);
+            all.incomplete = all.incomplete.or(partial.incomplete);
         }
         all
     }
 }
 
-/// `--authorization-order`'s AlwaysAllowGroups: members may do everything.
+/// Allows all requests from members of these groups (AlwaysAllowGroups in `--authorization-order`).
 pub struct AllowGroups(pub Vec<String>);
 
 #[async_trait]
@@ -74,18 +74,18 @@ impl Authorizer for AllowGroups {
     }
 }
 
-/// AlwaysAllowPaths: everyone may read these; a trailing `*` is a prefix.
+/// Allows everyone to access these paths (AlwaysAllowPaths). A trailing `*` matches any suffix.
 pub struct AllowPaths(pub Vec<String>);
 
 #[async_trait]
 impl Authorizer for AllowPaths {
     async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
-        let fits = |rule: &String, path: &str| match rule.strip_suffix('*') {
+        let matches_path = |rule: &String, path: &str| match rule.strip_suffix('*') {
             Some(prefix) => path.starts_with(prefix),
             None => path == rule,
         };
         match attributes.path {
-            Some(path) if self.0.iter().any(|rule| fits(rule, path)) => {
+            Some(path) if self.0.iter().any(|rule| matches_path(rule, path)) => {
                 Verdict::allow("access granted")
             }
             _ => Verdict::no_opinion(""),
@@ -101,10 +101,10 @@ impl Authorizer for AllowPaths {
 mod tests {
     use super::*;
 
-    struct Refuses(&'static str, &'static str);
+    struct NoOpinionAuthorizer(&'static str, &'static str);
 
     #[async_trait]
-    impl Authorizer for Refuses {
+    impl Authorizer for NoOpinionAuthorizer {
         async fn authorize(&self, _: &Attributes<'_>) -> Verdict {
             Verdict::no_opinion(self.0).with_hint(self.1)
         }
@@ -114,16 +114,16 @@ mod tests {
         }
     }
 
-    /// Reviews answer the reason alone, which clients compare as a whole.
+    /// Access reviews return only the reason, which clients compare verbatim.
     #[tokio::test]
-    async fn a_refusal_keeps_reason_and_hint_apart() {
+    async fn keeps_reason_and_hint_separate() {
         let nobody = User::default();
-        let asked = Attributes::of_path(&nobody, None, "get", "/");
+        let request = Attributes::for_path(&nobody, None, "get", "/");
         let union = Union(vec![
-            Arc::new(Refuses("", "")),
-            Arc::new(Refuses("access denied", "ask an admin")),
+            Arc::new(NoOpinionAuthorizer("", "")),
+            Arc::new(NoOpinionAuthorizer("access denied", "ask an admin")),
         ]);
         let want = Verdict::no_opinion("access denied").with_hint("ask an admin");
-        assert_eq!(union.authorize(&asked).await, want);
+        assert_eq!(union.authorize(&request).await, want);
     }
 }

@@ -1,4 +1,4 @@
-//! Bodies: a request's, read whole under limits; a response's, whole or streamed.
+//! Reads request bodies within limits, and defines the response body type.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -6,20 +6,21 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use fp_object::status::Status;
-use fp_verbs::limits::memory::{OBJECT_FACTOR, Share};
+use fp_verbs::limits::memory::{MemoryReservation, OBJECT_FACTOR};
 use futures_util::Stream;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http_body_util::BodyExt;
 
-/// The largest request body, in bytes (apiserver's `MaxRequestBodyBytes`).
+/// The maximum size of a request body (apiserver's `MaxRequestBodyBytes`).
 pub const REQUEST_BYTES_MAX: usize = 3 << 20;
 
-/// How much of a body that nobody reads is thrown away before the answer. A client that writes all
-/// before it reads would otherwise find the connection gone, and never see the answer.
+/// The maximum amount of an unread body that we discard before responding. Without this, a client
+/// that writes its whole request before reading would hit a closed connection and never see the
+/// response.
 const DISCARDED_BYTES_MAX: usize = REQUEST_BYTES_MAX + (256 << 10);
 
-/// How long it is waited for what is thrown away.
-const DISCARD_TIME: Duration = Duration::from_secs(5);
+/// The maximum time spent discarding a body.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub trait RequestBody: HttpBody<Data = Bytes> + Unpin {}
 
@@ -27,27 +28,29 @@ impl<B: HttpBody<Data = Bytes> + Unpin> RequestBody for B {}
 
 /// A response body.
 pub enum Body {
-    /// All of it; `None` once it has been handed out.
-    Whole(Option<Bytes>),
-    /// A watch, or a large list. After an error the connection breaks off, so that the client does
-    /// not take what it has for all.
+    /// The complete body, or `None` if it is empty or has been consumed.
+    Buffered(Option<Bytes>),
+    /// A watch or a large list. An error aborts the response, so that the client cannot mistake a
+    /// partial body for a complete one.
     Stream(Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>),
 }
 
 impl Body {
     pub fn empty() -> Self {
-        Self::Whole(None)
+        Self::Buffered(None)
     }
 
     pub fn stream(frames: impl Stream<Item = Result<Bytes, Status>> + Send + 'static) -> Self {
         Self::Stream(Box::pin(frames))
     }
 
-    /// Keeps the memory that the request has taken until its answer is sent.
-    pub fn until_sent(self, share: Share) -> Self {
+    /// Holds the request's memory reservation until the body has been sent.
+    pub fn hold_until_sent(self, reservation: MemoryReservation) -> Self {
         match self {
-            Self::Whole(bytes) => Self::Whole(bytes.map(|bytes| share.until_sent(bytes))),
-            // It takes what it needs while it is made.
+            Self::Buffered(bytes) => {
+                Self::Buffered(bytes.map(|bytes| reservation.hold_until_sent(bytes)))
+            }
+            // A stream reserves its own memory as it produces frames.
             Self::Stream(frames) => Self::Stream(frames),
         }
     }
@@ -55,7 +58,7 @@ impl Body {
 
 impl From<Bytes> for Body {
     fn from(bytes: Bytes) -> Self {
-        Self::Whole((!bytes.is_empty()).then_some(bytes))
+        Self::Buffered((!bytes.is_empty()).then_some(bytes))
     }
 }
 
@@ -68,7 +71,7 @@ impl HttpBody for Body {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         match self.get_mut() {
-            Self::Whole(bytes) => Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
+            Self::Buffered(bytes) => Poll::Ready(bytes.take().map(|b| Ok(Frame::data(b)))),
             Self::Stream(frames) => {
                 frames.as_mut().poll_next(cx).map(|next| next.map(|b| b.map(Frame::data)))
             }
@@ -76,12 +79,14 @@ impl HttpBody for Body {
     }
 
     fn is_end_stream(&self) -> bool {
-        matches!(self, Self::Whole(None))
+        matches!(self, Self::Buffered(None))
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Whole(bytes) => SizeHint::with_exact(bytes.as_ref().map_or(0, Bytes::len) as u64),
+            Self::Buffered(bytes) => {
+                SizeHint::with_exact(bytes.as_ref().map_or(0, Bytes::len) as u64)
+            }
             Self::Stream(_) => SizeHint::default(),
         }
     }
@@ -92,58 +97,61 @@ impl HttpBody for Body {
 /// # Errors
 /// 413 if the body is too large, 429 if the memory budget is exhausted, 400 if the client
 /// disconnects or sends invalid framing.
-pub async fn read(body: &mut impl RequestBody, share: &Share) -> Result<Bytes, Status> {
+pub async fn read(
+    body: &mut impl RequestBody,
+    reservation: &MemoryReservation,
+) -> Result<Bytes, Status> {
     if body.is_end_stream() {
         return Ok(Bytes::new());
     }
-    // A declared length needs no memory to be refused.
+    // Reject an oversized Content-Length before reserving any memory.
     let declared = body.size_hint().lower();
     let declared = usize::try_from(declared).ok().filter(|d| *d <= REQUEST_BYTES_MAX);
     let declared = declared.ok_or_else(too_large)?;
-    let (mut first, mut all, mut covered) = (Bytes::new(), BytesMut::new(), 0);
+    let (mut first, mut buffer, mut reserved) = (Bytes::new(), BytesMut::new(), 0);
     while let Some(frame) = body.frame().await {
         let broken = |_| Status::bad_request("the request body ended early");
         let Ok(data) = frame.map_err(broken)?.into_data() else { continue };
-        let read = first.len() + all.len() + data.len();
+        let read = first.len() + buffer.len() + data.len();
         if read > REQUEST_BYTES_MAX {
             return Err(too_large());
         }
-        if read > covered {
-            // All that is declared at once: requests that hold a part each would wait for one
-            // another. For the same reason, a bit more for what the server adds. A client that
-            // sends nothing takes nothing.
-            covered = read.next_power_of_two().min(REQUEST_BYTES_MAX);
-            covered = if declared >= read { declared } else { covered };
-            share.cover(OBJECT_FACTOR * covered / 8 * 9).await?;
+        if read > reserved {
+            // Reserve the whole declared length in one go, because requests with partial
+            // reservations could deadlock. For the same reason, add headroom for the fields that
+            // the server adds. Nothing is reserved until the client sends data.
+            reserved = read.next_power_of_two().min(REQUEST_BYTES_MAX);
+            reserved = if declared >= read { declared } else { reserved };
+            reservation.reserve(OBJECT_FACTOR * reserved / 8 * 9).await?;
         }
-        if first.is_empty() && all.is_empty() {
+        if first.is_empty() && buffer.is_empty() {
             first = data;
             continue;
         }
-        all.reserve(covered - all.len());
-        all.extend_from_slice(&std::mem::take(&mut first));
-        all.extend_from_slice(&data);
+        buffer.reserve(reserved - buffer.len());
+        buffer.extend_from_slice(&std::mem::take(&mut first));
+        buffer.extend_from_slice(&data);
     }
-    Ok(if all.is_empty() { first } else { all.freeze() })
+    Ok(if buffer.is_empty() { first } else { buffer.freeze() })
 }
 
 fn too_large() -> Status {
     Status::too_large(format!("limit is {REQUEST_BYTES_MAX}"))
 }
 
-/// Throws away what is left of a body, unless it is too much, or the client is too slow.
+/// Discards the rest of a body, unless it is too large or the client is too slow.
 pub async fn discard(body: &mut impl RequestBody) {
     if !body.is_end_stream() && body.size_hint().lower() <= DISCARDED_BYTES_MAX as u64 {
-        let _ = tokio::time::timeout(DISCARD_TIME, discard_all(body)).await;
+        let _ = tokio::time::timeout(DISCARD_TIMEOUT, discard_all(body)).await;
     }
 }
 
 async fn discard_all(body: &mut impl RequestBody) {
-    let mut left = DISCARDED_BYTES_MAX;
+    let mut remaining = DISCARDED_BYTES_MAX;
     while let Some(Ok(frame)) = body.frame().await {
         let bytes = frame.data_ref().map_or(0, Bytes::len);
-        match left.checked_sub(bytes) {
-            Some(rest) => left = rest,
+        match remaining.checked_sub(bytes) {
+            Some(rest) => remaining = rest,
             None => return,
         }
     }

@@ -1,31 +1,31 @@
-//! How long a request may take (apiserver's `WithRequestDeadline`).
+//! Request timeouts (apiserver's `WithRequestDeadline`).
 
 use std::time::Duration;
 
 use fp_go::duration;
 use fp_object::status::Status;
 use fp_verbs::RequestContext;
-use fp_verbs::request::{Query, Verb, first};
+use fp_verbs::request::{Query, Verb, query_param};
 
-/// The longest a request other than a watch may take, its body included (apiserver's
+/// The maximum duration of a non-watch request, including reading its body (apiserver's
 /// `RequestTimeout`).
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// How long the request may take until its response begins.
-pub fn of(context: &RequestContext) -> Result<Duration, Status> {
+/// Returns the time allowed until the response starts.
+pub fn for_request(context: &RequestContext) -> Result<Duration, Status> {
     if context.action.verb() == Some(Verb::Watch) {
         return Ok(DEADLINE);
     }
-    Ok(asked(&context.request.query)?.map_or(DEADLINE, |asked| asked.min(DEADLINE)))
+    Ok(parse_timeout(&context.request.query)?.map_or(DEADLINE, |requested| requested.min(DEADLINE)))
 }
 
-/// What `?timeout=` asks for. Nothing and less, which is how a client says that it waits as long
-/// as the server likes, is no limit; the server's own stands above every limit.
+/// Parses `?timeout=`. Returns `None` for a missing, zero or negative value, which leaves the
+/// timeout to the server.
 ///
 /// # Errors
-/// 400 for what is no duration, told before anyone is asked who they are.
-fn asked(query: &Query) -> Result<Option<Duration>, Status> {
-    let text = first(query, "timeout").unwrap_or("");
+/// 400 if the value is not a duration. This is checked before authentication.
+fn parse_timeout(query: &Query) -> Result<Option<Duration>, Status> {
+    let text = query_param(query, "timeout").unwrap_or("");
     if text.is_empty() {
         return Ok(None);
     }
@@ -35,7 +35,7 @@ fn asked(query: &Query) -> Result<Option<Duration>, Status> {
     Ok(u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos))
 }
 
-/// The answer of a request that took too long.
+/// Returns the error for a request that has exceeded its deadline.
 pub fn timed_out() -> Status {
     Status::timeout("Timeout: request did not complete within the allotted timeout", 0)
 }
@@ -45,10 +45,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_query_asks_for() {
+    fn parses_timeout_parameter() {
         let check = |query: &[(&str, &str)], want: &str| {
             let query = query.iter().map(|(k, v)| ((*k).into(), (*v).into())).collect();
-            let got = asked(&query).map_or_else(|s| s.message, |limit| format!("{limit:?}"));
+            let got =
+                parse_timeout(&query).map_or_else(|s| s.message, |limit| format!("{limit:?}"));
             assert_eq!(got, want, "{query:?}");
         };
         check(&[], "None");

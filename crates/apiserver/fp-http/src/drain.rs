@@ -1,8 +1,9 @@
-//! How the server is left: not ready, then perhaps refusing, then its watches end one after
-//! another.
+//! Graceful shutdown. The server first reports itself as not ready, then optionally rejects new
+//! requests, and finally closes its watches gradually.
 //!
-//! Source: apiserver's `server/genericapiserver.go` (the order), `filters/with_retry_after.go`,
-//! `filters/goaway.go`. Its watches end together unless a grace period is set; ours never do.
+//! Sources: apiserver's `server/genericapiserver.go` (for the order), `filters/with_retry_after.go`
+//! and `filters/goaway.go`. apiserver closes all watches simultaneously unless a grace period is
+//! set, whereas we always spread them out.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,139 +14,150 @@ use http::{HeaderMap, HeaderValue, Response};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::answer;
 use crate::body::Body;
+use crate::response;
 
-/// Watches that end a second when there is no other reason (apiserver's floor): as many begin on
-/// another server just then.
-const ENDS_PER_SEC: f64 = 200.0;
-/// The longest that ending all watches takes when no grace period is set.
-pub const WINDOW: Duration = Duration::from_secs(1);
-/// No watch ends younger: client-go's reflector takes one that ends within a second without an
-/// event for broken, and lists everything again (`VeryShortWatchError`).
+/// The rate at which watches are closed if time permits (apiserver's minimum rate). Their clients
+/// reconnect to another server at the same rate.
+const CLOSES_PER_SEC: f64 = 200.0;
+/// The maximum time for closing all watches if no grace period is set.
+pub const DEFAULT_GRACE: Duration = Duration::from_secs(1);
+/// The minimum lifetime of a watch. If a watch closes within a second without an event, client-go's
+/// reflector treats it as broken and relists (`VeryShortWatchError`).
 pub const WATCH_AGE_MIN: Duration = Duration::from_secs(1);
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
-/// Paths that are served to the end.
+/// Paths that are still served while other requests are rejected.
 const EXEMPT_PATHS: [&str; 4] = ["/readyz", "/livez", "/healthz", "/metrics"];
 
-/// When the watches of a server that is left end.
+/// The time window over which watches are closed during shutdown.
 #[derive(Clone, Copy, Debug)]
-pub struct Leave {
-    from: Instant,
+pub struct CloseSchedule {
+    start: Instant,
     window: Duration,
 }
 
-impl Leave {
-    /// Of `n_watches`, which may take `grace`; zero: at most [`WINDOW`].
-    pub fn now(n_watches: usize, grace: Duration) -> Self {
-        let most = if grace.is_zero() { WINDOW } else { grace };
-        let window = Duration::from_secs_f64(n_watches as f64 / ENDS_PER_SEC).min(most);
-        Self { from: Instant::now(), window }
+impl CloseSchedule {
+    /// Spreads `n_watches` over at most `grace`, or [`DEFAULT_GRACE`] if `grace` is zero.
+    pub fn starting_now(n_watches: usize, grace: Duration) -> Self {
+        let window_max = if grace.is_zero() { DEFAULT_GRACE } else { grace };
+        let window = Duration::from_secs_f64(n_watches as f64 / CLOSES_PER_SEC).min(window_max);
+        Self { start: Instant::now(), window }
     }
 
-    /// When a watch ends that began at `began`; `fraction` (0 to 1) chooses its place.
-    fn end(self, began: Instant, fraction: f64) -> Instant {
-        (self.from + self.window.mul_f64(fraction)).max(began + WATCH_AGE_MIN)
+    /// Returns when to close a watch. `fraction`, from 0 to 1, is its position in the window.
+    fn close_time(self, started: Instant, fraction: f64) -> Instant {
+        (self.start + self.window.mul_f64(fraction)).max(started + WATCH_AGE_MIN)
     }
 }
 
-/// What ends one watch.
-pub struct Leaving {
-    told: watch::Receiver<Option<Leave>>,
-    began: Instant,
-    /// Its place among the watches that end, from 0 to 1.
+/// Signals a single watch when it has to close for shutdown.
+pub struct WatchShutdown {
+    schedule_rx: watch::Receiver<Option<CloseSchedule>>,
+    started: Instant,
+    /// The watch's position in the window, from 0 to 1.
     fraction: f64,
-    end: Option<Instant>,
+    close_time: Option<Instant>,
 }
 
-impl Leaving {
-    /// Ready when the watch is to end. May be dropped and asked again.
-    pub async fn due(&mut self) {
-        let end = match self.end {
-            Some(end) => end,
+impl WatchShutdown {
+    /// Waits until the watch has to close. This method is cancel safe.
+    pub async fn wait(&mut self) {
+        let close_time = match self.close_time {
+            Some(close_time) => close_time,
             None => {
-                let told = self.told.wait_for(Option::is_some).await.ok().and_then(|leave| *leave);
-                // Without its server nobody polls it for long.
-                let Some(leave) = told else { return std::future::pending().await };
-                *self.end.insert(leave.end(self.began, self.fraction))
+                let received = self
+                    .schedule_rx
+                    .wait_for(Option::is_some)
+                    .await
+                    .ok()
+                    .and_then(|schedule| *schedule);
+                // If the server was dropped, this watch is about to be dropped too.
+                let Some(schedule) = received else { return std::future::pending().await };
+                *self.close_time.insert(schedule.close_time(self.started, self.fraction))
             }
         };
-        sleep_until(end).await;
+        sleep_until(close_time).await;
     }
 }
 
-/// How far the leaving has come.
+/// The server's shutdown state.
 pub struct Drain {
-    begun: AtomicBool,
-    refusing: AtomicBool,
-    leaving: watch::Sender<Option<Leave>>,
+    has_begun: AtomicBool,
+    is_rejecting: AtomicBool,
+    schedule_tx: watch::Sender<Option<CloseSchedule>>,
 }
 
 impl Default for Drain {
     fn default() -> Self {
         Self {
-            begun: AtomicBool::new(false),
-            refusing: AtomicBool::new(false),
-            leaving: watch::channel(None).0,
+            has_begun: AtomicBool::new(false),
+            is_rejecting: AtomicBool::new(false),
+            schedule_tx: watch::channel(None).0,
         }
     }
 }
 
 impl Drain {
     pub fn begin(&self) {
-        self.begun.store(true, Ordering::Release);
+        self.has_begun.store(true, Ordering::Release);
     }
 
-    pub fn begun(&self) -> bool {
-        self.begun.load(Ordering::Acquire)
+    pub fn has_begun(&self) -> bool {
+        self.has_begun.load(Ordering::Acquire)
     }
 
-    pub fn refuse(&self) {
-        self.refusing.store(true, Ordering::Release);
+    pub fn start_rejecting(&self) {
+        self.is_rejecting.store(true, Ordering::Release);
     }
 
-    pub fn end_watches(&self, leave: Leave) {
-        self.leaving.send_if_modified(|told| {
-            let first = told.is_none();
-            told.get_or_insert(leave);
+    pub fn end_watches(&self, schedule: CloseSchedule) {
+        self.schedule_tx.send_if_modified(|current| {
+            let first = current.is_none();
+            current.get_or_insert(schedule);
             first
         });
     }
 
-    /// For a watch that begins now. One that blocks its connection at shutdown ends first.
-    pub fn of_watch(&self, head: &Parts) -> Leaving {
+    /// Returns the shutdown signal for a new watch. Watches that block their connection close
+    /// first.
+    pub fn for_watch(&self, head: &Parts) -> WatchShutdown {
         let blocks_connection = head.extensions.get::<fp_net::BlocksConnection>().is_some();
         let fraction = if blocks_connection { 0.0 } else { fastrand::f64() };
-        Leaving { told: self.leaving.subscribe(), began: Instant::now(), fraction, end: None }
+        WatchShutdown {
+            schedule_rx: self.schedule_tx.subscribe(),
+            started: Instant::now(),
+            fraction,
+            close_time: None,
+        }
     }
 
-    /// The answer to a request that comes too late, if it is refused.
-    pub fn refusal(&self, head: &Parts) -> Option<Response<Body>> {
-        if !self.refusing.load(Ordering::Acquire) || exempt(head.uri.path(), &head.headers) {
+    /// Returns a 429 response if the request has to be rejected because of shutdown.
+    pub fn rejection(&self, head: &Parts) -> Option<Response<Body>> {
+        if !self.is_rejecting.load(Ordering::Acquire) || is_exempt(head.uri.path(), &head.headers) {
             return None;
         }
         let message = "The apiserver is shutting down, please try again later.\n";
         let mut response = Response::new(Body::from(bytes::Bytes::from_static(message.as_bytes())));
         *response.status_mut() = http::StatusCode::TOO_MANY_REQUESTS;
         let headers = response.headers_mut();
-        headers.insert(http::header::CONTENT_TYPE, answer::TEXT);
-        headers.insert(X_CONTENT_TYPE_OPTIONS, answer::NO_SNIFF);
+        headers.insert(http::header::CONTENT_TYPE, response::TEXT);
+        headers.insert(X_CONTENT_TYPE_OPTIONS, response::NO_SNIFF);
         headers.insert(RETRY_AFTER, HeaderValue::from_static("5"));
         headers.insert(CONNECTION, CLOSE);
         Some(response)
     }
 }
 
-/// Whether a request is served even when others are refused.
-fn exempt(path: &str, headers: &HeaderMap) -> bool {
+/// Returns whether a request is served even while others are rejected.
+fn is_exempt(path: &str, headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).map_or(&b""[..], |agent| agent.as_bytes());
     agent.starts_with(b"kube-apiserver/") || EXEMPT_PATHS.iter().any(|p| path.starts_with(p))
 }
 
 /// Sometimes asks an HTTP/2 client to reconnect, so that a load balancer chooses again
 /// (`--goaway-chance`). `fp_net` turns the header into a GOAWAY.
-pub fn send_away(response: &mut Response<Body>, chance: f64) {
+pub fn maybe_send_goaway(response: &mut Response<Body>, chance: f64) {
     if chance > 0.0 && fastrand::f64() < chance {
         response.headers_mut().insert(CONNECTION, CLOSE);
     }
@@ -156,17 +168,17 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn watches_end_spread_and_old_enough() {
-        let began = Instant::now();
+    async fn spreads_close_times_and_respects_minimum_age() {
+        let started = Instant::now();
         tokio::time::advance(Duration::from_secs(100)).await;
         let now = Instant::now();
-        let end = |n, grace, began: Instant, fraction| {
-            Leave::now(n, Duration::from_secs(grace))
-                .end(began, fraction)
+        let close_time = |n, grace, started: Instant, fraction| {
+            CloseSchedule::starting_now(n, Duration::from_secs(grace))
+                .close_time(started, fraction)
                 .duration_since(now)
                 .as_millis()
         };
-        // (watches, grace in seconds, place) and when it ends, in milliseconds.
+        // ((number of watches, grace in seconds, fraction), close time in milliseconds)
         let table = [
             ((1, 0, 1.0), 5),
             ((100, 0, 0.0), 0),
@@ -178,20 +190,20 @@ mod tests {
             ((1000, 10, 0.5), 2500),
         ];
         for ((n, grace, fraction), want) in table {
-            assert_eq!(end(n, grace, began, fraction), want, "{n} {grace} {fraction}");
+            assert_eq!(close_time(n, grace, started, fraction), want, "{n} {grace} {fraction}");
         }
-        // One that has just begun lives for a second.
-        assert_eq!(end(1, 0, now, 0.0), 1000);
-        assert_eq!(end(5000, 10, now, 0.05), 1000);
-        assert_eq!(end(5000, 10, now, 0.5), 5000);
+        // A new watch stays open for at least one second.
+        assert_eq!(close_time(1, 0, now, 0.0), 1000);
+        assert_eq!(close_time(5000, 10, now, 0.05), 1000);
+        assert_eq!(close_time(5000, 10, now, 0.5), 5000);
     }
 
     #[test]
-    fn what_is_served_to_the_end() {
+    fn exempts_health_metrics_and_apiserver_requests() {
         let check = |path: &str, agent: &str, want| {
             let mut headers = HeaderMap::new();
             headers.insert(USER_AGENT, agent.parse().unwrap());
-            assert_eq!(exempt(path, &headers), want, "{path} {agent}");
+            assert_eq!(is_exempt(path, &headers), want, "{path} {agent}");
         };
         check("/api/v1/pods", "kubectl/v1.36", false);
         check("/api/v1/pods", "kube-apiserver/v1.36", true);

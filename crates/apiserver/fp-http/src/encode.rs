@@ -1,7 +1,7 @@
-//! Objects as bytes: JSON, YAML, protobuf; whole, or metadata only.
+//! Encodes objects, or just their metadata, as JSON, YAML or protobuf.
 //!
-//! An entry's JSON is never parsed to be sent as JSON: lists join it, watches frame it, metadata
-//! is cut out of it.
+//! JSON responses reuse an entry's bytes without parsing them. Lists concatenate the bytes, watches
+//! wrap them in events, and metadata responses slice them.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,46 +13,48 @@ use fp_object::proto::{self, Message};
 use fp_object::status::Status;
 use fp_object::{Object, Value, json};
 use fp_verbs::read::list::ListMeta;
-use fp_verbs::view::{Content, View};
+use fp_verbs::view::{ObjectBody, ObjectView};
 
-use crate::negotiate::{Accepted, Format, Shape};
+use crate::negotiate::{Format, NegotiatedMedia, Representation};
 
-/// An encoded body in the format that was accepted.
-pub struct Encoded {
+/// An encoded body and its format.
+pub struct EncodedBody {
     pub format: Format,
     pub bytes: Bytes,
 }
 
-/// An object's JSON, borrowed where the store's bytes serve as they are.
-pub fn view_json(view: &View) -> Cow<'_, [u8]> {
-    match &view.content {
-        Content::Entry(entry) => Cow::Borrowed(&entry.json),
-        Content::Object(object) => Cow::Owned(json::to_vec(&**object)),
+/// Returns an object's JSON, borrowing the entry's bytes if possible.
+pub fn view_json(view: &ObjectView) -> Cow<'_, [u8]> {
+    match &view.body {
+        ObjectBody::Entry(entry) => Cow::Borrowed(&entry.json),
+        ObjectBody::Object(object) => Cow::Owned(json::to_vec(&**object)),
     }
 }
 
-/// An object parsed; cheap when it was made for this answer.
-pub fn view_object(view: &View) -> Arc<Object> {
-    match &view.content {
-        Content::Entry(entry) => Arc::new(entry.object()),
-        Content::Object(object) => object.clone(),
+/// Returns the parsed object. This is cheap if the view already holds one.
+pub fn view_object(view: &ObjectView) -> Arc<Object> {
+    match &view.body {
+        ObjectBody::Entry(entry) => Arc::new(entry.object()),
+        ObjectBody::Object(object) => object.clone(),
     }
 }
 
-/// One object.
-pub fn object(view: &View, accepted: Accepted) -> Result<Bytes, Status> {
-    match accepted.shape {
-        Shape::Full => full(view, accepted.format),
-        Shape::Partial => partial(view, accepted),
-        Shape::Table => Err(Status::internal("a table is made of views")),
+/// Encodes a single object in the negotiated format.
+pub fn object(view: &ObjectView, negotiated: NegotiatedMedia) -> Result<Bytes, Status> {
+    match negotiated.representation {
+        Representation::Full => full(view, negotiated.format),
+        Representation::Partial => partial(view, negotiated),
+        Representation::Table => {
+            Err(Status::internal("tables must be encoded by the table printer"))
+        }
     }
 }
 
-fn full(view: &View, format: Format) -> Result<Bytes, Status> {
+fn full(view: &ObjectView, format: Format) -> Result<Bytes, Status> {
     match format {
-        Format::Json => Ok(match &view.content {
-            Content::Entry(entry) => entry.json.clone(),
-            Content::Object(object) => json::to_vec(&**object).into(),
+        Format::Json => Ok(match &view.body {
+            ObjectBody::Entry(entry) => entry.json.clone(),
+            ObjectBody::Object(object) => json::to_vec(&**object).into(),
         }),
         Format::Yaml => Ok(yaml(&Value::Object((*view_object(view)).clone()))),
         Format::Protobuf => {
@@ -63,12 +65,11 @@ fn full(view: &View, format: Format) -> Result<Bytes, Status> {
     }
 }
 
-/// The protobuf of a built-in, without its envelope.
-pub fn raw_message(view: &View) -> Result<Vec<u8>, Status> {
-    let message = view
-        .info
-        .proto
-        .ok_or_else(|| Status::not_acceptable(format!("{} have no protobuf form", view.info.gr)))?;
+/// Encodes a built-in object as protobuf, without the envelope.
+pub fn raw_message(view: &ObjectView) -> Result<Vec<u8>, Status> {
+    let message = view.info.proto.ok_or_else(|| {
+        Status::not_acceptable(format!("{} cannot be encoded as protobuf", view.info.gr))
+    })?;
     encode_message(message, &view_object(view))
 }
 
@@ -76,10 +77,10 @@ fn encode_message(message: &'static Message, object: &Object) -> Result<Vec<u8>,
     proto::encode(message, object).map_err(Status::internal)
 }
 
-/// `PartialObjectMetadata` of an object.
-fn partial(view: &View, accepted: Accepted) -> Result<Bytes, Status> {
-    let version = accepted.meta_version();
-    Ok(match accepted.format {
+/// Encodes an object as `PartialObjectMetadata`.
+fn partial(view: &ObjectView, negotiated: NegotiatedMedia) -> Result<Bytes, Status> {
+    let version = negotiated.meta_version();
+    Ok(match negotiated.format {
         Format::Json => partial_json(view, version).into(),
         Format::Yaml => yaml(&Value::Object(partial_object(view, version))),
         Format::Protobuf => {
@@ -88,7 +89,7 @@ fn partial(view: &View, accepted: Accepted) -> Result<Bytes, Status> {
     })
 }
 
-pub fn partial_object(view: &View, version: &str) -> Object {
+pub fn partial_object(view: &ObjectView, version: &str) -> Object {
     let mut out = Object::new();
     out.insert("kind".into(), "PartialObjectMetadata".into());
     out.insert("apiVersion".into(), version.into());
@@ -96,13 +97,13 @@ pub fn partial_object(view: &View, version: &str) -> Object {
     out
 }
 
-/// The protobuf of an object's metadata, without its envelope.
-pub fn partial_message(view: &View) -> Result<Vec<u8>, Status> {
+/// Encodes an object's metadata as protobuf, without the envelope.
+pub fn partial_message(view: &ObjectView) -> Result<Vec<u8>, Status> {
     let object = Object::from_iter([("metadata".to_owned(), metadata(view))]);
     encode_message(&meta::PARTIAL_OBJECT_METADATA, &object)
 }
 
-pub fn partial_json(view: &View, version: &str) -> Vec<u8> {
+pub fn partial_json(view: &ObjectView, version: &str) -> Vec<u8> {
     let body = view_json(view);
     let metadata = json::metadata_slice(&body).unwrap_or(b"{}");
     let mut out = Vec::with_capacity(metadata.len() + 96);
@@ -114,16 +115,16 @@ pub fn partial_json(view: &View, version: &str) -> Vec<u8> {
     out
 }
 
-fn metadata(view: &View) -> Value {
+fn metadata(view: &ObjectView) -> Value {
     view_object(view).at(&["metadata"]).cloned().unwrap_or_else(|| Value::Object(Object::new()))
 }
 
-/// An object that is no resource's own: reviews, scales, Status.
+/// Encodes an object that is not stored, such as a review, a Scale or a Status.
 pub fn plain(
     object: &Object,
     message: Option<&'static Message>,
     format: Format,
-) -> Result<Encoded, Status> {
+) -> Result<EncodedBody, Status> {
     let bytes = match (format, message) {
         (Format::Protobuf, Some(message)) => {
             let raw = encode_message(message, object)?;
@@ -132,13 +133,13 @@ pub fn plain(
         (Format::Yaml, _) => yaml(&Value::Object(object.clone())),
         (Format::Json | Format::Protobuf, _) => {
             let bytes = json::to_vec(object).into();
-            return Ok(Encoded { format: Format::Json, bytes });
+            return Ok(EncodedBody { format: Format::Json, bytes });
         }
     };
-    Ok(Encoded { format, bytes })
+    Ok(EncodedBody { format, bytes })
 }
 
-/// `metav1.ListMeta` as JSON.
+/// Builds the JSON for a `metav1.ListMeta`.
 pub fn meta_object(list_meta: &ListMeta) -> Object {
     let mut out = Object::new();
     if !list_meta.resource_version.is_empty() {
@@ -153,7 +154,6 @@ pub fn meta_object(list_meta: &ListMeta) -> Object {
     out
 }
 
-/// A value as YAML.
 pub fn yaml(value: &Value) -> Bytes {
     fp_object::yaml::to_string(value).into()
 }
@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn yaml_reads_back() {
+    fn yaml_round_trips() {
         let value = serde_json::json!({
             "a": ["yes", "1", "1e3", "~", "null", "", " x ", "- a", "a: b", "#c", "0x1", "2001-01-01"],
             "lines": "one\ntwo\n\n three\n", "tab": "a\tb", "quote": "it's \"so\"", "bell": "\u{7}",
@@ -171,7 +171,7 @@ mod tests {
             "key: with colon": 1, "y": "n", "long": "word ".repeat(60), "unicode": "\u{1F600}\u{85}\u{2028}",
         });
         let text = yaml(&value);
-        let (back, strict) = fp_object::yaml::decode_value(&text).unwrap();
-        assert_eq!((back, strict), (value, vec![]), "{}", String::from_utf8_lossy(&text));
+        let (decoded, strict) = fp_object::yaml::decode_value(&text).unwrap();
+        assert_eq!((decoded, strict), (value, vec![]), "{}", String::from_utf8_lossy(&text));
     }
 }

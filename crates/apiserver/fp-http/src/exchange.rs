@@ -1,4 +1,4 @@
-//! What an HTTP request holds from its head to the last byte of its response.
+//! Per-request state that lives from the request headers to the last byte of the response.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use fp_net::Peer;
 use fp_verbs::limits::fairness::pacing::Pacer;
-use fp_verbs::limits::memory::Spare;
+use fp_verbs::limits::memory::OverheadPermit;
 use fp_verbs::request::Action;
 use fp_verbs::{RequestContext, Surface, context};
 use futures_util::stream;
@@ -14,9 +14,9 @@ use http::header::USER_AGENT;
 use http::request::Parts;
 use http::{HeaderMap, Method};
 
-use crate::answer::AUDIT_ID;
 use crate::body::Body;
-use crate::inflight::Counted;
+use crate::inflight::InflightGuard;
+use crate::response::AUDIT_ID;
 
 /// The verb of a request whose method we do not serve.
 pub const UNKNOWN_VERB: &str = "unknown";
@@ -33,30 +33,36 @@ const CHARGE_EVERY: Duration = Duration::from_millis(1);
 pub struct Exchange {
     pub context: RequestContext,
     pub pacer: Pacer,
-    /// Covers the memory of a long head, parts of which stay in the context.
-    pub long_head: Option<Spare>,
+    /// Accounts for the memory of a long request head, parts of which are copied into the context.
+    pub long_head: Option<OverheadPermit>,
 }
 
 impl Exchange {
-    /// Starts the context with what can be read from the head without failing.
+    /// Creates the context from those parts of the request head that cannot fail to parse.
     pub fn begin(head: &Parts, peer: &Peer, shard: Arc<Surface>) -> Box<Self> {
         let header = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
-        let cut = |text: &str, max| text[..text.floor_char_boundary(max)].to_owned();
+        let truncate = |text: &str, max| text[..text.floor_char_boundary(max)].to_owned();
         let id = header(AUDIT_ID).filter(|id| (1..=AUDIT_ID_BYTES_MAX).contains(&id.len()));
         let id = id.map_or_else(context::new_id, str::to_owned);
         let unparsed = Action::Path { verb: path_verb(&head.method), path: String::new() };
         let mut context = RequestContext::new(id, shard, unparsed);
-        context.uri = cut(target(head), URI_BYTES_MAX);
-        context.request.user_agent = cut(header(USER_AGENT).unwrap_or(""), USER_AGENT_BYTES_MAX);
+        context.uri = truncate(target(head), URI_BYTES_MAX);
+        context.request.user_agent =
+            truncate(header(USER_AGENT).unwrap_or(""), USER_AGENT_BYTES_MAX);
         context.source_ips = source_ips(&head.headers, peer.addr.ip().to_canonical());
         Box::new(Self { pacer: Pacer::unlimited(context.meter.clone()), context, long_head: None })
     }
 
-    /// Ends the request, or for a streamed body, keeps pacing it and ends it with the stream.
-    pub fn follow(mut self: Box<Self>, body: Body, counted: Option<Counted>) -> Body {
+    /// Finishes the request. For a streamed body, keeps the request alive and paced until the
+    /// stream ends.
+    pub fn attach_to_body(
+        mut self: Box<Self>,
+        body: Body,
+        inflight_guard: Option<InflightGuard>,
+    ) -> Body {
         let Body::Stream(mut frames) = body else { return body };
         Body::stream(stream::poll_fn(move |cx| {
-            let (exchange, _until_the_end) = (&mut self, &counted);
+            let (exchange, _keep_alive) = (&mut self, &inflight_guard);
             if exchange.context.meter.total() >= CHARGE_EVERY {
                 exchange.context.charge(0);
             }
@@ -66,12 +72,12 @@ impl Exchange {
     }
 }
 
-/// The path and query of a request, as they were sent.
+/// Returns the raw path and query of a request.
 pub fn target(head: &Parts) -> &str {
     head.uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
-/// The verb of a request that is not for a resource.
+/// Returns the verb of a non-resource request.
 pub fn path_verb(method: &Method) -> &'static str {
     match *method {
         Method::GET => "get",
@@ -85,7 +91,8 @@ pub fn path_verb(method: &Method) -> &'static str {
     }
 }
 
-/// As in Kubernetes: the addresses that the headers claim, then the only one that can be trusted.
+/// Returns the addresses claimed by forwarding headers, followed by the peer address, as in
+/// Kubernetes. Only the last one can be trusted.
 fn source_ips(headers: &HeaderMap, peer: IpAddr) -> Vec<IpAddr> {
     let claimed = ["x-forwarded-for", "x-real-ip"].into_iter();
     let claimed = claimed

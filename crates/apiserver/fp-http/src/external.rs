@@ -1,8 +1,10 @@
 //! Forwards requests to an external backend, as kcp-front-proxy does.
 //!
-//! The server authenticates the caller and names the user in headers. The backend authorizes.
-//! Invariant: the backend sees neither the client's credentials nor identity headers that the client
-//! has sent.
+//! We authenticate the caller and pass the user on in headers. The backend is responsible for
+//! authorization.
+//!
+//! Invariant: the backend never sees the client's credentials or any identity headers that the
+//! client sent.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,8 +13,8 @@ use bytes::Bytes;
 use fp_auth::{User, Verdict};
 use fp_net::Upstream;
 use fp_object::status::{Reason, Status};
-use fp_verbs::limits::memory::Share;
-use fp_verbs::request::flag;
+use fp_verbs::limits::memory::MemoryReservation;
+use fp_verbs::request::query_flag;
 use fp_verbs::surface::Gate;
 use fp_verbs::{RequestContext, Surface};
 use futures_util::{StreamExt, TryStreamExt};
@@ -23,12 +25,12 @@ use http_body_util::BodyExt;
 use parking_lot::Mutex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::answer::AUDIT_ID;
 use crate::body::{self, Body, RequestBody};
 use crate::drain::Drain;
 use crate::exchange;
+use crate::response::AUDIT_ID;
 
-/// The memory of a connection to the backend. It also limits how many one user can open.
+/// The memory reserved per backend connection. This also limits the number of connections per user.
 const CONNECTION_BYTES: usize = 64 << 10;
 /// How often an unreachable backend is logged. Anyone can cause that error.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,8 +47,8 @@ const HOP_BY_HOP: [&str; 8] = [
     "transfer-encoding",
     "upgrade",
 ];
-/// Prefixes of request headers that are dropped or set again.
-const REPLACED: [&str; 11] = [
+/// Prefixes of request headers that are dropped or overwritten.
+const STRIPPED_HEADER_PREFIXES: [&str; 11] = [
     "forwarded",
     "authorization",
     "impersonate-",
@@ -60,15 +62,15 @@ const REPLACED: [&str; 11] = [
     "content-length",
 ];
 
-pub struct External {
+pub struct ExternalBackend {
     pub upstream: Upstream,
     pub user_header: HeaderName,
     pub group_header: HeaderName,
     pub extra_header_prefix: HeaderName,
 }
 
-impl External {
-    /// A surface whose gate lets everyone through.
+impl ExternalBackend {
+    /// Returns a surface whose gate allows all requests.
     pub(crate) fn surface(&self, shard: &Surface) -> Arc<Surface> {
         let gate: Gate =
             Arc::new(|_| Box::pin(async { Verdict::allow("delegated to an external backend") }));
@@ -80,7 +82,7 @@ impl External {
         context: &RequestContext,
         head: &Parts,
         body: &mut impl RequestBody,
-        share: &Share,
+        reservation: &MemoryReservation,
         drain: &Drain,
     ) -> Result<Response<Body>, Status> {
         if head.headers.contains_key(UPGRADE) {
@@ -90,29 +92,29 @@ impl External {
         if context.attributes().path.is_some_and(|path| path.contains("/..;")) {
             return Err(Status::bad_request("the request target has a dot segment"));
         }
-        let body = body::read(body, share).await?;
-        let request = self.request(context, head, body).map_err(|error| {
+        let body = body::read(body, reservation).await?;
+        let request = self.build_request(context, head, body).map_err(|error| {
             Status::bad_request(format!("the request cannot be forwarded: {error}"))
         })?;
-        let connection = share.of_watch(CONNECTION_BYTES).await?;
+        let connection = reservation.for_watch(CONNECTION_BYTES).await?;
         let (mut response, body) =
-            self.upstream.send(request).await.map_err(unreachable)?.into_parts();
+            self.upstream.send(request).await.map_err(backend_unreachable)?.into_parts();
         remove_hop_by_hop(&mut response.headers);
         response.version = head.version;
         let frames = body.into_data_stream().map_err(move |error| {
-            let _until_the_end = &connection;
+            let _keep_alive = &connection;
             Status::internal(error)
         });
-        let body = if flag(&context.request.query, "watch") == Some(true) {
-            let mut leaving = drain.of_watch(head);
-            Body::stream(frames.take_until(async move { leaving.due().await }))
+        let body = if query_flag(&context.request.query, "watch") == Some(true) {
+            let mut shutdown = drain.for_watch(head);
+            Body::stream(frames.take_until(async move { shutdown.wait().await }))
         } else {
             Body::stream(frames)
         };
         Ok(Response::from_parts(response, body))
     }
 
-    fn request(
+    fn build_request(
         &self,
         context: &RequestContext,
         head: &Parts,
@@ -128,7 +130,7 @@ impl External {
         let mut headers = head.headers.clone();
         remove_hop_by_hop(&mut headers);
         let identity = [&self.user_header, &self.group_header, &self.extra_header_prefix];
-        let replaced = REPLACED.into_iter().chain(identity.map(HeaderName::as_str));
+        let replaced = STRIPPED_HEADER_PREFIXES.into_iter().chain(identity.map(HeaderName::as_str));
         // Some servers treat an underscore in a header name as a dash.
         let replaced: Vec<_> = replaced.map(|prefix| prefix.replace('_', "-")).collect();
         for (name, value) in &headers {
@@ -137,12 +139,12 @@ impl External {
                 request = request.header(name, value);
             }
         }
-        self.identify(request, &context.user).body(body)
+        self.add_identity_headers(request, &context.user).body(body)
     }
 
-    /// An anonymous caller is named too: without a user header, a backend might take our client
-    /// certificate for the caller's.
-    fn identify(&self, mut request: Builder, user: &User) -> Builder {
+    /// Adds the identity headers, even for an anonymous caller. Without a user header, a backend
+    /// might mistake our client certificate for the caller's identity.
+    fn add_identity_headers(&self, mut request: Builder, user: &User) -> Builder {
         request = request.header(&self.user_header, &user.name);
         for group in &user.groups {
             request = request.header(&self.group_header, group);
@@ -164,7 +166,7 @@ fn remove_hop_by_hop(headers: &mut HeaderMap) {
     }
 }
 
-fn unreachable(error: fp_net::Error) -> Status {
+fn backend_unreachable(error: fp_net::Error) -> Status {
     static LOGGED: Mutex<Option<Instant>> = Mutex::new(None);
     let mut logged = LOGGED.lock();
     if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {

@@ -1,4 +1,4 @@
-//! Answers as gzip, packed and unpacked while they are sent.
+//! Streaming gzip compression and decompression of responses.
 
 use std::io::{self, Read, Write};
 
@@ -14,35 +14,35 @@ use tokio::task::yield_now;
 
 use crate::body::Body;
 
-/// Smaller answers are not packed (apiserver's `defaultGzipThresholdBytes`).
+/// Smaller responses are not compressed (apiserver's `defaultGzipThresholdBytes`).
 pub const BYTES_MIN: usize = 128 << 10;
 /// apiserver's `defaultGzipContentEncodingLevel`.
 const LEVEL: Compression = Compression::new(1);
-/// How much is packed or unpacked at once, which takes a millisecond at most. Neither ever waits,
-/// so other requests get their turn in between.
+/// The number of bytes processed between yields, which takes at most a millisecond. Compression
+/// never waits for I/O, so it has to yield explicitly.
 const STEP_BYTES: usize = 64 << 10;
-/// How much packed data is sent at once.
+/// Compressed output is sent once this many bytes have accumulated.
 const FRAME_BYTES: usize = 16 << 10;
 
-/// Packs a document that is kept.
-pub fn pack(plain: &[u8]) -> io::Result<Vec<u8>> {
+/// Compresses a whole document for caching.
+pub fn compress(plain: &[u8]) -> io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(plain.len() / 8), LEVEL);
     encoder.write_all(plain)?;
     encoder.finish()
 }
 
-/// Packs an answer while it is sent.
-pub fn packed(plain: Body) -> Body {
+/// Compresses a body as it is sent.
+pub fn compress_stream(plain: Body) -> Body {
     let encoder = Some(GzEncoder::new(Vec::new(), LEVEL));
-    let packing = Packing { body: plain, plain: Bytes::new(), encoder };
-    Body::stream(try_unfold(packing, |mut packing| async move {
-        Ok(packing.next().await?.map(|packed| (packed, packing)))
+    let compressor = Compressor { body: plain, plain: Bytes::new(), encoder };
+    Body::stream(try_unfold(compressor, |mut compressor| async move {
+        Ok(compressor.next().await?.map(|compressed| (compressed, compressor)))
     }))
 }
 
-/// Unpacks a document while it is sent.
-pub fn unpacked(packed: Bytes) -> Body {
-    let decoder = GzDecoder::new(packed.reader());
+/// Decompresses a cached document as it is sent.
+pub fn decompress_stream(compressed: Bytes) -> Body {
+    let decoder = GzDecoder::new(compressed.reader());
     Body::stream(try_unfold(decoder, |mut decoder: GzDecoder<Reader<Bytes>>| async move {
         yield_now().await;
         let mut plain = Vec::with_capacity(STEP_BYTES);
@@ -51,21 +51,21 @@ pub fn unpacked(packed: Bytes) -> Body {
     }))
 }
 
-struct Packing {
+struct Compressor {
     body: Body,
-    /// What has been taken from `body` and not been packed.
+    /// Input that has been read from `body` but not compressed yet.
     plain: Bytes,
-    /// `None` at the end.
+    /// `None` once the stream is finished.
     encoder: Option<GzEncoder<Vec<u8>>>,
 }
 
-impl Packing {
+impl Compressor {
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         while let Some(encoder) = &mut self.encoder {
             if self.plain.is_empty() {
                 self.plain = match self.body.frame().await {
                     Some(frame) => frame?.into_data().unwrap_or_default(),
-                    None => return self.end().map_err(Status::internal),
+                    None => return self.finish().map_err(Status::internal),
                 };
             }
             let step = self.plain.split_to(self.plain.len().min(STEP_BYTES));
@@ -78,7 +78,7 @@ impl Packing {
         Ok(None)
     }
 
-    fn end(&mut self) -> io::Result<Option<Bytes>> {
+    fn finish(&mut self) -> io::Result<Option<Bytes>> {
         self.encoder.take().map(|encoder| encoder.finish().map(Bytes::from)).transpose()
     }
 }

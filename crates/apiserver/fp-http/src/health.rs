@@ -1,7 +1,7 @@
-//! `/healthz`, `/livez` and `/readyz`: named checks, and what they print.
+//! The health endpoints `/healthz`, `/livez` and `/readyz`.
 //!
-//! Source: apiserver's `server/healthz/healthz.go`. A failed check's reason is logged, never sent:
-//! these paths are open to everyone.
+//! These paths are open to everyone, so the reason for a failure is logged but withheld from the
+//! response. Source: apiserver's `server/healthz/healthz.go`.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -9,57 +9,59 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use fp_base::url;
 
-/// Answers `Err` with the reason while something is wrong. Must be cheap: it runs per request.
+/// A health check, which returns the reason if it fails. It runs on every health request and must
+/// be cheap.
 pub type Check = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
-/// Which of the three paths a check counts for.
+/// The endpoints that include a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// All three.
+    /// `/healthz`, `/livez` and `/readyz`.
     Live,
-    /// `/readyz` alone.
+    /// Only `/readyz`.
     Ready,
-    /// Only those who ask for the check by its name, below `/readyz`.
-    Named,
+    /// Only `/readyz/<name>`.
+    ByNameOnly,
 }
 
-/// The checks, in the order in which they are printed. Fixed when the server is built.
+/// The health checks, in output order. The list is fixed when the server is built.
 #[derive(Clone, Default)]
 pub struct Health {
-    checks: Vec<Named>,
+    checks: Vec<NamedCheck>,
 }
 
 #[derive(Clone)]
-struct Named {
+struct NamedCheck {
     name: String,
     scope: Scope,
     check: Check,
-    /// By root, as in [`ROOTS`].
-    seen: Arc<[Seen; 3]>,
+    /// The results for each endpoint, indexed like [`ROOTS`].
+    stats: Arc<[CheckStats; 3]>,
 }
 
 const ROOTS: [&str; 3] = ["healthz", "livez", "readyz"];
 
 /// How often a check has passed and failed, and whether it passed the last time.
 #[derive(Default)]
-struct Seen {
+struct CheckStats {
     passed: AtomicU64,
     failed: AtomicU64,
     last_passed: AtomicBool,
 }
 
-impl Named {
+impl NamedCheck {
     fn run(&self, root: &str) -> Result<(), String> {
         let outcome = (self.check)();
-        let seen = &self.seen[ROOTS.iter().position(|r| *r == root).expect("one of the three")];
-        let count = if outcome.is_ok() { &seen.passed } else { &seen.failed };
+        let stats =
+            &self.stats[ROOTS.iter().position(|r| *r == root).expect("root is one of ROOTS")];
+        let count = if outcome.is_ok() { &stats.passed } else { &stats.failed };
         count.fetch_add(1, Ordering::Relaxed);
-        seen.last_passed.store(outcome.is_ok(), Ordering::Relaxed);
+        stats.last_passed.store(outcome.is_ok(), Ordering::Relaxed);
         outcome
     }
 }
 
-/// An answer: the code, and plain text.
+/// The status code and plain text body of a health response.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Report {
     pub code: u16,
@@ -67,13 +69,13 @@ pub struct Report {
 }
 
 impl Health {
-    /// With the check that always passes.
+    /// Creates a list that contains only `ping`, which always passes.
     pub fn new() -> Self {
         Self::default().with("ping", Scope::Live, Arc::new(|| Ok(())))
     }
 
     pub fn with(mut self, name: &str, scope: Scope, check: Check) -> Self {
-        self.checks.push(Named { name: name.to_owned(), scope, check, seen: Arc::default() });
+        self.checks.push(NamedCheck { name: name.to_owned(), scope, check, stats: Arc::default() });
         self
     }
 
@@ -82,22 +84,22 @@ impl Health {
         split(path).is_some()
     }
 
-    /// Every health path that there is.
+    /// Returns the paths of all endpoints and individual checks.
     pub fn paths(&self) -> Vec<String> {
         let mut out = Vec::new();
         for root in ROOTS {
             out.push(format!("/{root}"));
-            out.extend(self.of(root).map(|c| format!("/{root}/{}", c.name)));
+            out.extend(self.checks_for(root).map(|c| format!("/{root}/{}", c.name)));
         }
         out
     }
 
-    fn of<'a>(&'a self, root: &'a str) -> impl Iterator<Item = &'a Named> {
+    fn checks_for<'a>(&'a self, root: &'a str) -> impl Iterator<Item = &'a NamedCheck> {
         let ready = root == "readyz";
         self.checks.iter().filter(move |c| ready || c.scope == Scope::Live)
     }
 
-    /// `/metrics/slis`: the outcomes of the checks that were asked for
+    /// Renders `/metrics/slis` from the results of past health requests
     /// (`component-base/metrics/prometheus/slis`).
     pub fn metrics(&self) -> String {
         let mut last = String::from(
@@ -109,10 +111,10 @@ impl Health {
              # TYPE kubernetes_healthchecks_total counter\n",
         );
         for check in &self.checks {
-            for (root, seen) in ROOTS.iter().zip(&*check.seen) {
+            for (root, stats) in ROOTS.iter().zip(&*check.stats) {
                 let name = &check.name;
-                let passed = u8::from(seen.last_passed.load(Ordering::Relaxed));
-                let counts = [("error", &seen.failed), ("success", &seen.passed)]
+                let passed = u8::from(stats.last_passed.load(Ordering::Relaxed));
+                let counts = [("error", &stats.failed), ("success", &stats.passed)]
                     .map(|(status, n)| (status, n.load(Ordering::Relaxed)));
                 for (status, n) in counts.iter().filter(|(_, n)| *n > 0) {
                     let _ = writeln!(
@@ -131,30 +133,35 @@ impl Health {
         last + &totals
     }
 
-    /// Answers a path for which [`Health::serves`] holds; `None` for a check that does not exist.
+    /// Runs the checks for a path that [`Health::serves`] accepts. Returns `None` for an unknown
+    /// check.
     pub fn report(&self, path: &str, query: Option<&str>) -> Option<Report> {
         let (root, name) = split(path)?;
         match name {
-            "" => Some(self.all(root, query.unwrap_or(""))),
-            name => self.of(root).find(|c| c.name == name).map(|check| match (check.check)() {
-                Ok(()) => Report { code: 200, text: "ok".into() },
-                // Who may ask for one check by name may know why it fails.
-                Err(why) => Report { code: 500, text: format!("internal server error: {why}\n") },
-            }),
+            "" => Some(self.run_all(root, query.unwrap_or(""))),
+            name => {
+                self.checks_for(root).find(|c| c.name == name).map(|check| match (check.check)() {
+                    Ok(()) => Report { code: 200, text: "ok".into() },
+                    // Requesting a single check requires authorization, so we can reveal the reason.
+                    Err(why) => {
+                        Report { code: 500, text: format!("internal server error: {why}\n") }
+                    }
+                })
+            }
         }
     }
 
-    fn all(&self, root: &str, query: &str) -> Report {
+    fn run_all(&self, root: &str, query: &str) -> Report {
         let pairs = if query.is_empty() { Vec::new() } else { url::query_pairs(query) };
         let mut excluded: Vec<&str> =
             pairs.iter().filter(|(k, _)| k == "exclude").map(|(_, v)| v.as_str()).collect();
         excluded.sort_unstable();
         excluded.dedup();
         let (mut lines, mut failed) = (String::new(), false);
-        for check in self.of(root).filter(|check| check.scope != Scope::Named) {
+        for check in self.checks_for(root).filter(|check| check.scope != Scope::ByNameOnly) {
             let name = check.name.as_str();
-            if let Some(at) = excluded.iter().position(|e| *e == name) {
-                excluded.remove(at);
+            if let Some(index) = excluded.iter().position(|e| *e == name) {
+                excluded.remove(index);
                 let _ = writeln!(lines, "[+]{name} excluded: ok");
                 continue;
             }
@@ -187,7 +194,7 @@ impl Health {
     }
 }
 
-/// `/readyz/a/b` is the root `readyz` and the check `a/b`.
+/// Splits a path such as `/readyz/a/b` into the root `readyz` and the check name `a/b`.
 fn split(path: &str) -> Option<(&str, &str)> {
     let path = path.strip_prefix('/')?;
     let (root, name) = path.split_once('/').unwrap_or((path, ""));
@@ -235,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn reports() {
+    fn formats_reports() {
         check("/healthz", "", expect!["200 ok"]);
         check(
             "/livez",

@@ -1,9 +1,14 @@
-//! Who asks: credentials become a user, and a user may act as another.
+//! Authentication and impersonation.
 //!
-//! `X-Remote-*` headers are never read: no proxy in front of this server speaks for its users.
+//! `X-Remote-*` headers are never read, because this server does not trust any authenticating
+//! proxy.
+//!
+//! Impersonation is stricter than in kcp, whose list of reserved groups has grown with each
+//! security advisory. We reserve names that start with `system:` or `apis.kcp.io:` and extras that
+//! contain `kcp.io`.
+//!
 //! Sources: apiserver's `endpoints/filters/{authentication,impersonation}`, kcp's
-//! `pkg/server/filters/impersonation.go`. Stricter than kcp, whose list of reserved groups grew
-//! with each advisory: whatever begins with `system:` or mentions `kcp.io` is reserved.
+//! `pkg/server/filters/impersonation.go`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +19,7 @@ use fp_auth::{
 use fp_base::ClusterScope;
 use fp_base::well_known::{DERIVED_USER_PREFIX, DOMAIN};
 use fp_net::Peer;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_verbs::RequestContext;
 use fp_verbs::authorize::forbidden;
 use fp_verbs::limits::memory;
@@ -22,8 +27,8 @@ use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use http::request::Parts;
 
-/// The most things one request may ask to impersonate; each costs an authorization.
-const IMPERSONATED_MAX: usize = 128;
+/// The maximum number of `Impersonate-*` headers. Each requires an authorization check.
+const IMPERSONATE_HEADERS_MAX: usize = 128;
 
 const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
@@ -41,7 +46,7 @@ pub async fn authenticate(
     peer: &Peer,
 ) -> Result<(), Status> {
     let caller = verify(authenticator, &head.headers, peer).await.map_err(|why| {
-        context.unauthenticated_because = Some(why);
+        context.authentication_error = Some(why);
         Status::unauthorized()
     })?;
     if caller.name != fp_auth::ANONYMOUS {
@@ -51,32 +56,34 @@ pub async fn authenticate(
     Ok(())
 }
 
-/// The error is for the log.
+/// Verifies the credentials. The error message is meant for the log, not for the client.
 async fn verify(
     authenticator: &dyn Authenticator,
     headers: &HeaderMap,
     peer: &Peer,
 ) -> Result<Arc<User>, String> {
-    let token = bearer(headers);
-    let (client_cert, refused) = match peer.cert.trusted() {
+    let token = bearer_token(headers);
+    let (client_cert, cert_error) = match peer.cert.trusted() {
         Ok(cert) => (cert, None),
         Err(why) => (None, Some(why)),
     };
-    // A connection's certificate never changes: who it stands for is found once.
+    // A connection's certificate never changes, so we cache its user.
     let by_cert_only = token.is_none() && client_cert.is_some();
-    if by_cert_only && let Some(user) = peer.memo.get().and_then(|m| m.downcast_ref::<Arc<User>>())
+    if by_cert_only
+        && let Some(user) = peer.cert_cache.get().and_then(|m| m.downcast_ref::<Arc<User>>())
     {
         return Ok(user.clone());
     }
-    // A certificate that does not verify is worse than none: only a token can save the request.
-    if let (Some(why), None) = (refused, token) {
+    // An invalid certificate never falls back to anonymous access, but a token can still
+    // authenticate the request.
+    if let (Some(why), None) = (cert_error, token) {
         return Err(format!("the client certificate is not valid: {why}"));
     }
     match authenticator.authenticate(&Credentials { token, client_cert }).await {
         Ok(Some(user)) => {
             let user = Arc::new(user);
             if by_cert_only {
-                let _ = peer.memo.set(Box::new(user.clone()));
+                let _ = peer.cert_cache.set(Box::new(user.clone()));
             }
             Ok(user)
         }
@@ -85,62 +92,68 @@ async fn verify(
     }
 }
 
-/// The token of `Authorization: Bearer <token>`; other schemes are no credentials.
-fn bearer(headers: &HeaderMap) -> Option<&str> {
+/// Extracts the token from `Authorization: Bearer <token>`. Other schemes are ignored.
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let text = headers.get(AUTHORIZATION)?.to_str().ok()?.trim();
     let (scheme, token) = text.split_once(' ')?;
     let token = token.trim();
-    // More than one word after the scheme is no token (Go takes the second of the split).
+    // Like Go, use only the first word after the scheme.
     let token = token.split(' ').next().unwrap_or("");
     (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
 }
 
-/// What the `Impersonate-*` headers ask for.
+/// The contents of the `Impersonate-*` headers.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Asked {
+pub struct ImpersonationRequest {
     user: String,
     groups: Vec<String>,
     uid: String,
     extra: BTreeMap<String, Vec<String>>,
 }
 
-/// The user that `asked` describes, if the caller may act as that user.
-pub async fn act_as(
+/// Authorizes an impersonation request and returns the impersonated user.
+pub async fn impersonate(
     authorizer: &dyn Authorizer,
-    asked: Asked,
+    requested: ImpersonationRequest,
     caller: Arc<User>,
     scope: Option<&ClusterScope>,
 ) -> Result<Arc<User>, Status> {
-    if !caller.is_master() && reserved(&caller, &asked) {
-        let about = About { group: "", resource: "", name: "" };
+    if !caller.is_master() && requests_reserved_identity(&caller, &requested) {
+        let about = StatusSubject { group: "", resource: "", name: "" };
         return Err(Status::forbidden(about, "impersonation is not allowed for the requestor"));
     }
-    let account = asked.user.strip_prefix(SERVICE_ACCOUNT).and_then(|rest| rest.split_once(':'));
+    let account =
+        requested.user.strip_prefix(SERVICE_ACCOUNT).and_then(|rest| rest.split_once(':'));
     let account = account.filter(|(namespace, name)| {
         !namespace.is_empty() && !name.is_empty() && !name.contains(':')
     });
     let check = |group, version, resource, subresource, namespace, name| {
-        may(authorizer, &caller, scope, [group, version, resource, subresource, namespace, name])
+        authorize_impersonation(
+            authorizer,
+            &caller,
+            scope,
+            [group, version, resource, subresource, namespace, name],
+        )
     };
     match account {
         Some((namespace, name)) => {
             check("", "v1", "serviceaccounts", "", namespace, name).await?;
         }
-        None => check("", "", "users", "", "", asked.user.as_str()).await?,
+        None => check("", "", "users", "", "", requested.user.as_str()).await?,
     }
-    for group in &asked.groups {
+    for group in &requested.groups {
         check("", "", "groups", "", "", group.as_str()).await?;
     }
-    for (key, values) in &asked.extra {
+    for (key, values) in &requested.extra {
         for value in values {
             check("authentication.k8s.io", "v1", "userextras", key.as_str(), "", value).await?;
         }
     }
-    if !asked.uid.is_empty() {
-        check("authentication.k8s.io", "v1", "uids", "", "", asked.uid.as_str()).await?;
+    if !requested.uid.is_empty() {
+        check("authentication.k8s.io", "v1", "uids", "", "", requested.uid.as_str()).await?;
     }
     let implied = account_groups(account);
-    Ok(Arc::new(acting(asked, implied, &caller, scope)))
+    Ok(Arc::new(build_impersonated_user(requested, implied, &caller, scope)))
 }
 
 fn account_groups(account: Option<(&str, &str)>) -> Vec<String> {
@@ -152,26 +165,26 @@ fn account_groups(account: Option<(&str, &str)>) -> Vec<String> {
     }
 }
 
-/// The user made from what was asked for; `implied` are a service account's groups, which count
-/// when none are named.
-fn acting(
-    asked: Asked,
+/// Builds the impersonated user. `implied` holds a service account's groups, which are used if the
+/// request lists no groups.
+fn build_impersonated_user(
+    requested: ImpersonationRequest,
     implied: Vec<String>,
     caller: &Arc<User>,
     scope: Option<&ClusterScope>,
 ) -> User {
-    let mut groups = if asked.groups.is_empty() { implied } else { asked.groups };
+    let mut groups = if requested.groups.is_empty() { implied } else { requested.groups };
     let has = |groups: &[String], name: &str| groups.iter().any(|g| g == name);
-    if asked.user == fp_auth::ANONYMOUS {
+    if requested.user == fp_auth::ANONYMOUS {
         if !has(&groups, UNAUTHENTICATED) {
             groups.push(UNAUTHENTICATED.into());
         }
     } else if !has(&groups, AUTHENTICATED) && !has(&groups, UNAUTHENTICATED) {
         groups.push(AUTHENTICATED.into());
     }
-    let mut extra = asked.extra;
+    let mut extra = requested.extra;
     if !caller.is_master() {
-        // What a caller may act as holds only where it was allowed to.
+        // Restrict the impersonated user to the cluster in which the impersonation was authorized.
         let cluster = match scope {
             Some(ClusterScope::One(name)) => name.as_str(),
             Some(ClusterScope::All) | None => "",
@@ -179,10 +192,17 @@ fn acting(
         extra.entry(SCOPES.into()).or_default().push(format!("cluster:{cluster}"));
     }
     let impersonator = (!caller.is_master()).then(|| caller.clone());
-    User { name: asked.user, uid: asked.uid, groups, extra, impersonator, attested_in: None }
+    User {
+        name: requested.user,
+        uid: requested.uid,
+        groups,
+        extra,
+        impersonator,
+        attested_in: None,
+    }
 }
 
-async fn may(
+async fn authorize_impersonation(
     authorizer: &dyn Authorizer,
     user: &User,
     cluster: Option<&ClusterScope>,
@@ -195,66 +215,69 @@ async fn may(
         ..Attributes::for_resource(user, cluster, "impersonate", [group, version, resource])
     };
     let verdict = authorizer.authorize(&attributes).await;
-    // A request may ask for many checks.
+    // Yield, because one request can trigger many checks.
     tokio::task::yield_now().await;
     if verdict.allowed() { Ok(()) } else { Err(forbidden(&attributes, &verdict)) }
 }
 
-/// Whether something is asked for that only a master (or a member, for groups) may become.
-fn reserved(caller: &User, asked: &Asked) -> bool {
+/// Returns whether the request includes a user, group or extra that only `system:masters` may
+/// impersonate. Callers may always use their own name and groups.
+fn requests_reserved_identity(caller: &User, requested: &ImpersonationRequest) -> bool {
     let group = |name: &String| {
-        let open = name == "system:serviceaccounts"
+        let is_unrestricted = name == "system:serviceaccounts"
             || name.starts_with("system:serviceaccounts:")
             || name == UNAUTHENTICATED;
-        // kcp's binding identities stand in RBAC beside plain names: they are as good as a group.
+        // kcp grants RBAC permissions to its `apis.kcp.io:` binding identities, so they are
+        // reserved too.
         let special = name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX);
-        special && !open && !caller.in_group(name)
+        special && !is_unrestricted && !caller.in_group(name)
     };
-    let name = &asked.user;
+    let name = &requested.user;
     let user = (name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX))
         && !name.starts_with(SERVICE_ACCOUNT)
         && name != fp_auth::ANONYMOUS
         && *name != caller.name;
-    user || asked.groups.iter().any(group) || asked.extra.keys().any(|key| key.contains(DOMAIN))
+    user || requested.groups.iter().any(group)
+        || requested.extra.keys().any(|key| key.contains(DOMAIN))
 }
 
-pub fn asked(headers: &HeaderMap) -> Result<Option<Asked>, Status> {
-    let mut asked = Asked::default();
-    let mut n_things = 0;
+pub fn parse_impersonation(headers: &HeaderMap) -> Result<Option<ImpersonationRequest>, Status> {
+    let mut requested = ImpersonationRequest::default();
+    let mut n_headers = 0;
     for (name, value) in headers {
         let Some(rest) = name.as_str().strip_prefix("impersonate-") else { continue };
         let text = String::from_utf8_lossy(value.as_bytes()).into_owned();
-        n_things += 1;
+        n_headers += 1;
         match name.as_str() {
-            USER if asked.user.is_empty() => asked.user = text,
-            GROUP => asked.groups.push(text),
-            UID if asked.uid.is_empty() => asked.uid = text,
+            USER if requested.user.is_empty() => requested.user = text,
+            GROUP => requested.groups.push(text),
+            UID if requested.uid.is_empty() => requested.uid = text,
             _ if name.as_str().starts_with(EXTRA) => {
                 let key = decode_key(&rest["extra-".len()..]);
-                asked.extra.entry(key).or_default().push(text);
+                requested.extra.entry(key).or_default().push(text);
             }
             _ => {}
         }
     }
-    if n_things > IMPERSONATED_MAX {
+    if n_headers > IMPERSONATE_HEADERS_MAX {
         return Err(Status::bad_request(format!(
-            "a request may carry {IMPERSONATED_MAX} Impersonate headers, not {n_things}"
+            "a request may have at most {IMPERSONATE_HEADERS_MAX} Impersonate headers, got {n_headers}"
         )));
     }
-    if asked.user.is_empty() {
-        if asked == Asked::default() {
+    if requested.user.is_empty() {
+        if requested == ImpersonationRequest::default() {
             return Ok(None);
         }
         return Err(Status::bad_request(
             "requested groups, uid or extra without impersonating a user",
         ));
     }
-    Ok(Some(asked))
+    Ok(Some(requested))
 }
 
-/// Header names are lower case already; the key is percent-encoded, or taken as it stands.
+/// Percent-decodes the key of an extra. Returns it unchanged if the encoding is invalid.
 fn decode_key(encoded: &str) -> String {
-    // The key reaches checks that look for lower-case names: decoding must not smuggle others in.
-    fp_base::url::percent_decoded(encoded)
+    // Later checks assume lowercase keys, so escapes must not smuggle in uppercase letters.
+    fp_base::url::percent_decode(encoded)
         .map_or_else(|| encoded.to_owned(), |key| key.to_ascii_lowercase())
 }

@@ -1,4 +1,4 @@
-//! Counts the requests in progress, for `/metrics` and for the shutdown.
+//! Counts in-flight requests, for `/metrics` and for graceful shutdown.
 
 use prometheus::{
     IntCounter, IntGauge, Registry, register_int_counter_with_registry,
@@ -14,7 +14,7 @@ pub struct Inflight {
 }
 
 /// Counts a request until this is dropped.
-pub struct Counted(IntGauge);
+pub struct InflightGuard(IntGauge);
 
 impl Inflight {
     pub fn new() -> Self {
@@ -24,7 +24,7 @@ impl Inflight {
     fn register(registry: Registry) -> prometheus::Result<Self> {
         let requests = register_int_gauge_vec_with_registry!(
             "apiserver_current_inflight_requests",
-            "Requests in progress, without watches.",
+            "Requests in progress, excluding watches.",
             &["request_kind"],
             registry
         )?;
@@ -45,12 +45,12 @@ impl Inflight {
         })
     }
 
-    pub fn request(&self, method: &http::Method) -> Counted {
-        Counted::new(if method.is_safe() { &self.reads } else { &self.writes })
+    pub fn request(&self, method: &http::Method) -> InflightGuard {
+        InflightGuard::new(if method.is_safe() { &self.reads } else { &self.writes })
     }
 
-    pub fn long_running(&self) -> Counted {
-        Counted::new(&self.long_running)
+    pub fn long_running(&self) -> InflightGuard {
+        InflightGuard::new(&self.long_running)
     }
 
     pub fn n_long_running(&self) -> usize {
@@ -62,14 +62,14 @@ impl Inflight {
     }
 }
 
-impl Counted {
+impl InflightGuard {
     fn new(gauge: &IntGauge) -> Self {
         gauge.inc();
         Self(gauge.clone())
     }
 }
 
-impl Drop for Counted {
+impl Drop for InflightGuard {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -1,13 +1,18 @@
-//! HTTP: the order of the filters, negotiation, encoding, watch streams, discovery, health.
+//! The HTTP layer: request filters, content negotiation, encoding, watch streams, discovery and
+//! health checks.
 //!
-//! `pipeline.rs` has the order in which a request is handled, and `mounts.rs` selects its surface.
+//! `pipeline.rs` defines the steps of a request, and `mounts.rs` selects the surface that serves
+//! it.
 //!
-//! Invariants: every request is authorized, here or by its external backend; we never redirect;
-//! an entry's bytes are not parsed to be sent as JSON.
-//! Deliberately absent: registries, stores, what a Workspace is.
+//! Invariants:
+//! - Every request is authorized, either here or by its external backend.
+//! - We never redirect.
+//! - Informer entries are sent as JSON without being parsed.
+//!
+//! This crate does not access registries or stores, and does not depend on the Workspace type.
 
-pub mod answer;
 pub mod body;
+mod cached_body;
 mod deadline;
 mod discovery;
 mod drain;
@@ -22,25 +27,25 @@ mod list;
 mod lookup;
 mod mounts;
 pub mod negotiate;
+mod not_found;
 mod openapi;
-mod packed;
+mod overhead;
 mod paths;
 mod pipeline;
 mod pprof;
 mod resource;
+pub mod response;
 mod server;
-mod spare;
 mod starting;
 mod statusz;
 mod table;
-mod unknown;
 mod watch;
 
 pub use body::Body;
 pub use deadline::DEADLINE;
-pub use external::External;
+pub use external::ExternalBackend;
 pub use health::Health;
 pub use mounts::{Mount, Mounts};
 pub use paths::OpenId;
 pub use server::{Config, Server};
-pub use starting::Starting;
+pub use starting::StartupGate;

@@ -17,7 +17,7 @@ use fp_verbs::surface::{DeriveSurface, VirtualRequest};
 use fp_verbs::{RequestContext, Surface};
 use http::request::Parts;
 
-use crate::external::External;
+use crate::external::ExternalBackend;
 use crate::health::Health;
 use crate::lookup::Lookup;
 use crate::{exchange, resource};
@@ -30,14 +30,14 @@ pub struct Mounts {
 
 pub enum Mount {
     Virtual(DeriveSurface),
-    External(Box<External>),
+    External(Box<ExternalBackend>),
 }
 
 /// The handler of a request.
 pub(crate) enum Destination<'a> {
     Resource,
     Path,
-    External(&'a External),
+    External(&'a ExternalBackend),
 }
 
 impl Mounts {
@@ -45,7 +45,8 @@ impl Mounts {
         Self { shard, table: Vec::new() }
     }
 
-    /// Mounts something at `path` and below. The longest path wins, and of equal ones the last.
+    /// Adds a mount for `path` and everything under it. The longest matching path wins. For
+    /// duplicate paths, the mount added last wins.
     pub fn with(mut self, path: &str, mount: Mount) -> Self {
         self.table.insert(0, (path.trim_end_matches('/').to_owned(), mount));
         self.table.sort_by_key(|(path, _)| std::cmp::Reverse(path.len()));
@@ -59,7 +60,7 @@ impl Mounts {
     /// Fills in the surface, the cluster and the action of a request.
     ///
     /// # Errors
-    /// 400 for a target that is not canonical. Other errors wait in the [`Lookup`].
+    /// 400 if the target is not canonical. Other errors are deferred in the [`Lookup`].
     pub(crate) fn locate(
         &self,
         context: &mut RequestContext,
@@ -76,13 +77,14 @@ impl Mounts {
             // We cannot know what a URL means to a backend, so the audit policy sees the whole path.
             (Some(Mount::External(_)), ..) => Action::Path { verb, path: path.to_string() },
             (_, Route::Resource(path), Some(method)) => {
-                Action::of_resource(method, path, &context.request.query)
+                Action::for_resource(method, path, &context.request.query)
             }
             _ => Action::Path { verb, path: cluster.map_or(&*path, |_| below_cluster).to_owned() },
         };
         let lookup = match mount {
             None => {
-                // In a workspace, the paths of single checks are authorized by the tenant's rules.
+                // Within a workspace, tenants control access to individual checks, so those paths
+                // do not get the exemptions of health checks.
                 context.is_health_check = Health::serves(below_cluster)
                     && (cluster.is_none() || !below_cluster[1..].contains('/'));
                 Lookup::on_shard(context, cluster, below_cluster)
@@ -97,7 +99,7 @@ impl Mounts {
         Ok((if is_resource { Destination::Resource } else { Destination::Path }, lookup))
     }
 
-    /// Splits a path into its mount, the key, and the rest from `/clusters/` on.
+    /// Splits a path into its mount, the key, and the remainder starting at `/clusters/`.
     fn find<'p>(&self, path: &'p str) -> (Option<&Mount>, &'p str, &'p str) {
         let found = self.table.iter().find_map(|(prefix, mount)| {
             let rest = path.strip_prefix(prefix.as_str())?;

@@ -1,4 +1,4 @@
-//! What a client sends and what it accepts.
+//! Content negotiation: parses the `Accept` and `Content-Type` headers.
 //!
 //! Sources: apiserver's `endpoints/handlers/negotiation/negotiate.go`, `rest.go`
 //! (`AllowsMediaTypeTransform`), and goautoneg.
@@ -8,14 +8,14 @@ use fp_verbs::request::{Media, Method};
 use http::HeaderMap;
 use http::header::{ACCEPT, CONTENT_TYPE};
 
-/// The most `Accept` clauses that are looked at.
+/// The maximum number of `Accept` clauses. Further clauses are ignored.
 const CLAUSES_MAX: usize = 32;
 
 pub const JSON: &str = "application/json";
 pub const YAML: &str = "application/yaml";
 pub const PROTOBUF: &str = "application/vnd.kubernetes.protobuf";
 
-/// How the answer is written.
+/// The serialization format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     Json,
@@ -33,9 +33,9 @@ impl Format {
     }
 }
 
-/// What the answer shows of an object.
+/// The representation of objects in a response, as selected by the `as` parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shape {
+pub enum Representation {
     Full,
     /// `as=Table`.
     Table,
@@ -43,47 +43,48 @@ pub enum Shape {
     Partial,
 }
 
-/// The negotiated form of an answer.
+/// The result of content negotiation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Accepted {
+pub struct NegotiatedMedia {
     pub format: Format,
-    pub shape: Shape,
-    /// `v1beta1` of meta.k8s.io was asked for.
+    pub representation: Representation,
+    /// The client requested `meta.k8s.io/v1beta1`.
     pub beta: bool,
 }
 
-impl Accepted {
-    pub const JSON: Self = Self { format: Format::Json, shape: Shape::Full, beta: false };
+impl NegotiatedMedia {
+    pub const JSON: Self =
+        Self { format: Format::Json, representation: Representation::Full, beta: false };
 
     pub fn meta_version(self) -> &'static str {
         if self.beta { "meta.k8s.io/v1beta1" } else { "meta.k8s.io/v1" }
     }
 }
 
-/// What the endpoint can answer.
+/// The response types that an endpoint supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Offer {
-    /// Full objects in protobuf: built-ins only.
+pub struct SupportedMedia {
+    /// Full objects as protobuf, which only built-in resources support.
     pub protobuf: bool,
     /// `as=Table`.
     pub tables: bool,
-    /// A watch: no YAML, and `;stream=watch` is allowed.
+    /// The request is a watch, which rules out YAML and allows `;stream=watch`.
     pub watch: bool,
 }
 
-/// The first acceptable clause of the `Accept` header, by quality and then in order.
-pub fn accept(headers: &HeaderMap, offer: Offer) -> Result<Accepted, Status> {
-    let Some(value) = headers.get(ACCEPT) else { return Ok(Accepted::JSON) };
+/// Selects the supported `Accept` clause with the highest quality. Ties go to the earlier clause.
+pub fn accept(headers: &HeaderMap, supported: SupportedMedia) -> Result<NegotiatedMedia, Status> {
+    let Some(value) = headers.get(ACCEPT) else { return Ok(NegotiatedMedia::JSON) };
     let text = value.to_str().unwrap_or("");
     if matches!(text, "" | JSON | "*/*" | "application/json, */*") {
-        return Ok(Accepted::JSON);
+        return Ok(NegotiatedMedia::JSON);
     }
     let clauses = clauses(text);
-    clauses.iter().find_map(|c| c.matches(offer)).ok_or_else(|| not_acceptable(offer))
+    clauses.iter().find_map(|c| c.matches(supported)).ok_or_else(|| not_acceptable(supported))
 }
 
-fn not_acceptable(offer: Offer) -> Status {
-    let list = if offer.watch {
+fn not_acceptable(supported: SupportedMedia) -> Status {
+    let list = if supported.watch {
         "application/json;stream=watch, application/vnd.kubernetes.protobuf;stream=watch"
     } else {
         "application/json, application/yaml, application/vnd.kubernetes.protobuf"
@@ -91,18 +92,18 @@ fn not_acceptable(offer: Offer) -> Status {
     Status::not_acceptable(format!("only the following media types are accepted: {list}"))
 }
 
-/// The refusal of a document that is written in any of our forms.
-pub fn check_listing(headers: &HeaderMap) -> Result<(), Status> {
-    let offer = Offer { protobuf: true, tables: false, watch: false };
+/// Returns a 406 unless the client accepts JSON, YAML or protobuf.
+pub fn check_discovery(headers: &HeaderMap) -> Result<(), Status> {
+    let supported = SupportedMedia { protobuf: true, tables: false, watch: false };
     let text = headers.get(ACCEPT).and_then(|v| v.to_str().ok()).unwrap_or("");
     if text.is_empty() || preferred(text).is_some() {
         return Ok(());
     }
-    Err(not_acceptable(offer))
+    Err(not_acceptable(supported))
 }
 
-const OBJECTS: [&str; 3] = [JSON, YAML, PROTOBUF];
-const LISTS: [&str; 5] = [
+const OBJECT_MEDIA_TYPES: [&str; 3] = [JSON, YAML, PROTOBUF];
+const LIST_MEDIA_TYPES: [&str; 5] = [
     JSON,
     YAML,
     PROTOBUF,
@@ -110,69 +111,72 @@ const LISTS: [&str; 5] = [
     "application/vnd.kubernetes.protobuf;stream=watch",
 ];
 
-/// The refusal that Kubernetes' routes speak before a built-in's handler is asked (go-restful).
+/// Returns the 406 that Kubernetes' router (go-restful) sends for a built-in resource before
+/// calling its handler.
 pub fn check_route(headers: &HeaderMap, lists: bool) -> Result<(), Status> {
-    produces(headers, if lists { &LISTS } else { &OBJECTS })
+    check_accepts_any(headers, if lists { &LIST_MEDIA_TYPES } else { &OBJECT_MEDIA_TYPES })
 }
 
-/// The same of a path that is written as JSON alone.
+/// Like [`check_route`], for a path that only serves JSON.
 pub fn check_json(headers: &HeaderMap) -> Result<(), Status> {
-    produces(headers, &[JSON])
+    check_accepts_any(headers, &[JSON])
 }
 
-fn produces(headers: &HeaderMap, forms: &[&str]) -> Result<(), Status> {
+fn check_accepts_any(headers: &HeaderMap, available: &[&str]) -> Result<(), Status> {
     let text = headers.get(ACCEPT).and_then(|v| v.to_str().ok()).unwrap_or("");
-    let fits = |media: &str| media == "*/*" || forms.contains(&media);
-    if text.is_empty() || media_types(text).into_iter().any(fits) {
+    let is_match = |media: &str| media == "*/*" || available.contains(&media);
+    if text.is_empty() || media_types(text).into_iter().any(is_match) {
         return Ok(());
     }
-    let list = forms.join(", ");
+    let list = available.join(", ");
     let message = format!("406: Not Acceptable\n\nAvailable representations: {list}");
     Err(Status::not_acceptable(message).with_details(Details::default()))
 }
 
-/// The refusal of a patch to a built-in whose media type is none of a patch.
-pub fn no_patch_type() -> Status {
+/// Returns the 415 for a PATCH of a built-in resource whose content type is not a patch type.
+pub fn unsupported_patch_type() -> Status {
     let status = Status::unsupported_media_type("415: Unsupported Media Type");
     status.with_details(Details::default())
 }
 
-/// How a refusal is written.
+/// The format of an error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum ErrorFormat {
     Json,
     Yaml,
     /// Only when JSON is not accepted at all.
     Protobuf,
-    /// The message alone. client-go reads no Status in answer to aggregated discovery
-    /// or OpenAPI v2 (`discovery_client.go` takes the raw body): of anything but text kubectl says
-    /// `unknown`.
+    /// The message as plain text. client-go does not decode a Status from aggregated discovery or
+    /// OpenAPI v2 (`discovery_client.go` reads the raw body), so kubectl would print `unknown` for
+    /// any other format.
     Text,
 }
 
-/// The form in which clients ask for OpenAPI v2 ends with `@v1.0+protobuf`.
+/// The common part of the media types with which clients request OpenAPI v2 as protobuf.
 const OPENAPI_V2: &str = "proto-openapi.spec.v2";
 
-/// The form of a refusal that the client can read.
-pub fn refusal(accept: Option<&http::HeaderValue>) -> Refusal {
+/// Selects an error format that the client can read.
+pub fn error_format(accept: Option<&http::HeaderValue>) -> ErrorFormat {
     let text = accept.and_then(|v| v.to_str().ok()).unwrap_or("");
     if text.contains("as=APIGroupDiscoveryList") || text.contains(OPENAPI_V2) {
-        return Refusal::Text;
+        return ErrorFormat::Text;
     }
     match preferred(text) {
-        Some(Format::Yaml) => Refusal::Yaml,
-        Some(Format::Protobuf) if !text.contains(JSON) && !text.contains('*') => Refusal::Protobuf,
-        _ => Refusal::Json,
+        Some(Format::Yaml) => ErrorFormat::Yaml,
+        Some(Format::Protobuf) if !text.contains(JSON) && !text.contains('*') => {
+            ErrorFormat::Protobuf
+        }
+        _ => ErrorFormat::Json,
     }
 }
 
-/// Whether a document that is no object is to be written in YAML.
+/// Returns whether the client prefers YAML for a non-resource document.
 pub fn wants_yaml(headers: &HeaderMap) -> bool {
     let text = headers.get(ACCEPT).and_then(|v| v.to_str().ok()).unwrap_or("");
     text.contains(YAML) && preferred(text) == Some(Format::Yaml)
 }
 
-/// The first form of an `Accept` header that is one of ours.
+/// Returns the client's most preferred format among those that we support.
 fn preferred(accept: &str) -> Option<Format> {
     media_types(accept).into_iter().find_map(|media| match media {
         JSON | "*/*" | "application/*" => Some(Format::Json),
@@ -182,7 +186,7 @@ fn preferred(accept: &str) -> Option<Format> {
     })
 }
 
-/// The discovery form that is asked for: aggregated (`APIGroupDiscoveryList` v2), or plain.
+/// Returns whether the client prefers aggregated discovery (`APIGroupDiscoveryList` v2).
 pub fn wants_aggregated(headers: &HeaderMap) -> bool {
     let text = headers.get(ACCEPT).and_then(|v| v.to_str().ok()).unwrap_or("");
     if !text.contains("APIGroupDiscoveryList") {
@@ -194,7 +198,7 @@ pub fn wants_aggregated(headers: &HeaderMap) -> bool {
         match aggregated {
             true if clause.get("v") == Some("v2") && clause.media == JSON => return true,
             true => {}
-            // A plain clause that stands earlier is preferred by the client.
+            // The client ranked plain discovery higher.
             false if matches!(clause.media, JSON | "*/*" | "application/*") => return false,
             false => {}
         }
@@ -202,31 +206,31 @@ pub fn wants_aggregated(headers: &HeaderMap) -> bool {
     false
 }
 
-/// How `/statusz` is written.
+/// The response format of `/statusz`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StatuszForm {
+pub enum StatuszFormat {
     Text,
     Structured,
-    None,
+    Unsupported,
 }
 
-/// The form of `/statusz` that is asked for; text is the default.
-pub fn statusz(headers: &HeaderMap) -> StatuszForm {
+/// Negotiates the format of `/statusz`. The default is text.
+pub fn statusz(headers: &HeaderMap) -> StatuszFormat {
     let text = headers.get(ACCEPT).and_then(|v| v.to_str().ok()).unwrap_or("");
     if text.trim().is_empty() {
-        return StatuszForm::Text;
+        return StatuszFormat::Text;
     }
-    let form = |clause: &Clause<'_>| match clause.media {
-        "text/plain" | "text/*" | "*/*" => Some(StatuszForm::Text),
+    let format_for = |clause: &Clause<'_>| match clause.media {
+        "text/plain" | "text/*" | "*/*" => Some(StatuszFormat::Text),
         JSON if clause.get("as") == Some("Statusz")
             && clause.get("g") == Some("config.k8s.io")
             && clause.get("v") == Some("v1beta1") =>
         {
-            Some(StatuszForm::Structured)
+            Some(StatuszFormat::Structured)
         }
         _ => None,
     };
-    clauses(text).iter().find_map(form).unwrap_or(StatuszForm::None)
+    clauses(text).iter().find_map(format_for).unwrap_or(StatuszFormat::Unsupported)
 }
 
 /// One clause: `type/subtype;name=value;...`.
@@ -254,7 +258,7 @@ fn clauses(text: &str) -> Vec<Clause<'_>> {
     all
 }
 
-/// The media types of an `Accept` header, the preferred ones first.
+/// Returns the media types in an `Accept` header, most preferred first.
 pub fn media_types(accept: &str) -> Vec<&str> {
     clauses(accept).into_iter().map(|clause| clause.media).collect()
 }
@@ -271,50 +275,53 @@ impl Clause<'_> {
         param(self.params, name)
     }
 
-    fn matches(&self, offer: Offer) -> Option<Accepted> {
+    fn matches(&self, supported: SupportedMedia) -> Option<NegotiatedMedia> {
         let formats: &[Format] = match self.media {
             JSON => &[Format::Json],
-            YAML if !offer.watch => &[Format::Yaml],
+            YAML if !supported.watch => &[Format::Yaml],
             PROTOBUF => &[Format::Protobuf],
-            // The server's own order: JSON first.
+            // Wildcards get our default format.
             "*/*" | "application/*" => &[Format::Json],
             _ => return None,
         };
         let format = formats[0];
         match self.get("stream") {
             None | Some("") => {}
-            Some("watch") if offer.watch => {}
+            Some("watch") if supported.watch => {}
             Some(_) => return None,
         }
         if self.get("sv").is_some_and(|sv| !sv.is_empty()) {
             return None;
         }
-        let (shape, beta) = match (self.get("as"), self.get("g"), self.get("v")) {
-            (None, None, None) => (Shape::Full, false),
+        let (representation, beta) = match (self.get("as"), self.get("g"), self.get("v")) {
+            (None, None, None) => (Representation::Full, false),
             (Some(kind), Some("meta.k8s.io"), Some(version @ ("v1" | "v1beta1"))) => {
-                (transform(kind, format, offer)?, version == "v1beta1")
+                (transform(kind, format, supported)?, version == "v1beta1")
             }
             _ => return None,
         };
-        if shape == Shape::Full && format == Format::Protobuf && !offer.protobuf {
+        if representation == Representation::Full
+            && format == Format::Protobuf
+            && !supported.protobuf
+        {
             return None;
         }
-        Some(Accepted { format, shape, beta })
+        Some(NegotiatedMedia { format, representation, beta })
     }
 }
 
-fn transform(kind: &str, format: Format, offer: Offer) -> Option<Shape> {
+fn transform(kind: &str, format: Format, supported: SupportedMedia) -> Option<Representation> {
     match kind {
-        "Table" if offer.tables && format != Format::Protobuf => Some(Shape::Table),
-        "PartialObjectMetadata" | "PartialObjectMetadataList" => Some(Shape::Partial),
+        "Table" if supported.tables && format != Format::Protobuf => Some(Representation::Table),
+        "PartialObjectMetadata" | "PartialObjectMetadataList" => Some(Representation::Partial),
         _ => None,
     }
 }
 
-/// The media type of a request body. `None`: there is no `Content-Type`.
+/// Returns the media type of a request body, or `None` if there is no `Content-Type`.
 pub fn content_type(headers: &HeaderMap, method: Method) -> Result<Option<Media>, Status> {
     let Some(value) = headers.get(CONTENT_TYPE) else {
-        // A patch must say what it is; everything else is JSON.
+        // A patch must specify its type. Other bodies default to JSON.
         return if method == Method::Patch { Err(unsupported(method)) } else { Ok(None) };
     };
     let text = value.to_str().unwrap_or("");
@@ -353,16 +360,21 @@ fn unsupported(method: Method) -> Status {
 mod tests {
     use super::*;
 
-    const BUILTIN: Offer = Offer { protobuf: true, tables: true, watch: false };
-    const CUSTOM: Offer = Offer { protobuf: false, tables: true, watch: false };
-    const WATCH: Offer = Offer { protobuf: true, tables: true, watch: true };
+    const BUILTIN: SupportedMedia = SupportedMedia { protobuf: true, tables: true, watch: false };
+    const CUSTOM: SupportedMedia = SupportedMedia { protobuf: false, tables: true, watch: false };
+    const WATCH: SupportedMedia = SupportedMedia { protobuf: true, tables: true, watch: true };
 
-    fn check(offer: Offer, text: &str, want: &str) {
+    fn check(supported: SupportedMedia, text: &str, want: &str) {
         let mut headers = HeaderMap::new();
         headers.insert(ACCEPT, text.parse().unwrap());
-        let got = match accept(&headers, offer) {
+        let got = match accept(&headers, supported) {
             Ok(a) => {
-                format!("{:?} {:?}{}", a.format, a.shape, if a.beta { " beta" } else { "" })
+                format!(
+                    "{:?} {:?}{}",
+                    a.format,
+                    a.representation,
+                    if a.beta { " beta" } else { "" }
+                )
             }
             Err(status) => format!("{} {}", status.code, status.message),
         };
@@ -370,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn accepts() {
+    fn negotiates_accept_header() {
         let kubectl_get = "application/json;as=Table;v=v1;g=meta.k8s.io,\
                            application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json";
         let metadata = "application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;\
@@ -409,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn content_types() {
+    fn parses_content_type() {
         let check = |method: Method, text: &str, want: &str| {
             let mut headers = HeaderMap::new();
             headers.insert(CONTENT_TYPE, text.parse().unwrap());
@@ -434,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn discovery_forms() {
+    fn detects_aggregated_discovery() {
         let check = |text: &str, want: bool| {
             let mut headers = HeaderMap::new();
             headers.insert(ACCEPT, text.parse().unwrap());

@@ -1,10 +1,12 @@
-//! `/openapi/v3`: an index of documents, each with a hash of its content in its URL, so that
-//! clients need not read again what has not changed.
+//! Serves and caches OpenAPI documents.
 //!
-//! A document is kept by what it is made of, so that all clusters that serve the same resources
-//! share it. Large ones take seconds: they are written when they are first asked for, on the pool,
-//! and kept as gzip. The index needs no document, and is kept per cluster and fingerprint.
-//! `/openapi/v2`, one document for everything, is kept beside them.
+//! `/openapi/v3` is an index of documents. Each URL in it contains a content hash, so clients can
+//! skip documents that have not changed. `/openapi/v2` is a single document for the whole cluster.
+//!
+//! Documents are cached by their inputs, so clusters that serve the same resources share them.
+//! Rendering a large document takes seconds, so it happens on first use, on the thread pool, and
+//! the result is cached compressed. The index is computed without rendering any documents and is
+//! cached per cluster and fingerprint.
 
 mod v2;
 
@@ -13,76 +15,77 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use fp_base::{ClusterScope, Gv};
-use fp_builtin::openapi::described;
+use fp_builtin::openapi::component_with_docs;
 use fp_object::json;
 use fp_object::status::{Reason, Status};
 use fp_schema::ResourceInfo;
 use fp_schema::openapi::{self, Listing};
 use fp_verbs::RequestContext;
-use fp_verbs::limits::turns::Turns;
+use fp_verbs::limits::keyed_lock::KeyedLock;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, VARY};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Response};
 use parking_lot::Mutex;
 
-use crate::answer;
 use crate::body::Body;
+use crate::cached_body::CachedBody;
 use crate::negotiate::{self, JSON};
-use crate::packed::Packed;
+use crate::response;
 
-/// The memory of all kept documents. Those that nobody has asked for lately are dropped.
-const KEPT_BYTES_MAX: usize = 32 << 20;
-/// The largest document. One of 2,000 small CRDs has 48 MiB.
+/// The size limit of the cache. Documents that have not been used recently are evicted.
+const CACHE_BYTES_MAX: usize = 32 << 20;
+/// The maximum size of a document. For reference, 2,000 small CRDs take 48 MiB.
 const DOCUMENT_BYTES_MAX: usize = 96 << 20;
-/// A document whose URL carries its hash never changes (`private`: it may tell of a workspace).
+/// A document never changes if its URL contains its hash. It is `private` because it may reveal a
+/// workspace's APIs.
 const IMMUTABLE: HeaderValue = HeaderValue::from_static("private, immutable, max-age=31536000");
 
 #[derive(Clone)]
 struct Document {
-    body: Packed,
+    body: CachedBody,
     hash: Arc<str>,
 }
 
-/// What a document is made of.
+/// The inputs that determine a document's content.
 #[derive(Clone, PartialEq, Eq, Hash)]
-enum Key {
-    /// A group-version and the content of its resources.
+enum DocumentKey {
+    /// A group version and the content hashes of its resources.
     Resources(Gv, Box<[u64]>),
     Listing(Listing),
-    /// All of a cluster in OpenAPI v2, by the content of its resources.
-    V2(v2::Form, Box<[u64]>),
+    /// The OpenAPI v2 document for the resources with these content hashes.
+    V2(v2::DocumentFormat, Box<[u64]>),
 }
 
 pub struct Cache {
     /// The server's version, which is part of every hash.
     version: Bytes,
-    kept: Mutex<Kept>,
-    /// Ensures that a cluster generates each document only once at a time.
-    writing: Turns<(ClusterScope, Key)>,
+    cached: Mutex<Generations>,
+    /// Prevents a cluster from rendering the same document concurrently.
+    render_locks: KeyedLock<(ClusterScope, DocumentKey)>,
 }
 
-/// When `new` has half of the memory, it becomes `old`, and what was `old` is dropped.
+/// A two-generation cache. When `new` reaches half of the size limit, it replaces `old`.
 #[derive(Default)]
-struct Kept {
+struct Generations {
     new: Generation,
     old: Generation,
 }
 
 #[derive(Default)]
 struct Generation {
-    /// By cluster, with the fingerprint for which it is the index.
+    /// Each cluster's index and the fingerprint for which it is valid.
     indexes: HashMap<ClusterScope, (u64, Bytes)>,
-    documents: HashMap<Key, Document>,
+    documents: HashMap<DocumentKey, Document>,
     n_bytes: usize,
 }
 
 impl Cache {
     pub fn new(version: Bytes) -> Arc<Self> {
-        Arc::new(Self { version, kept: Mutex::default(), writing: Turns::default() })
+        Arc::new(Self { version, cached: Mutex::default(), render_locks: KeyedLock::default() })
     }
 
-    /// Answers `/openapi/v3` (the index) or a document below it.
-    pub async fn answer_v3(
+    /// Serves the `/openapi/v3` index or one of its documents.
+    pub async fn respond_v3(
         self: &Arc<Self>,
         context: &RequestContext,
         head: &Parts,
@@ -90,29 +93,29 @@ impl Cache {
     ) -> Result<Response<Body>, Status> {
         let Some(scope) = context.cluster.as_ref() else { return Err(Status::no_such_resource()) };
         let headers = &head.headers;
-        let below = path.strip_prefix("/openapi/v3").unwrap_or("").trim_matches('/');
+        let subpath = path.strip_prefix("/openapi/v3").unwrap_or("").trim_matches('/');
         let fingerprint = context.surface.resolver.fingerprint(scope);
-        if below.is_empty()
-            && let Some(index) = self.kept.lock().index(scope, fingerprint)
+        if subpath.is_empty()
+            && let Some(index) = self.cached.lock().index(scope, fingerprint)
         {
-            return Ok(answer::whole(200, JSON, index));
+            return Ok(response::from_bytes(200, JSON, index));
         }
         let infos = context.surface.resolver.list(scope);
         let mut keys = keys(&infos);
-        if below.is_empty() {
+        if subpath.is_empty() {
             let hashes: Vec<_> =
                 keys.iter().map(|(path, key)| (path, key.hash(&self.version))).collect();
             let index = openapi::index(hashes.iter().map(|(path, hash)| (path.as_str(), &**hash)));
             let index: Bytes = json::to_vec(&index).into();
-            self.kept.lock().keep_index(scope, fingerprint, index.clone());
-            return Ok(answer::whole(200, JSON, index));
+            self.cached.lock().insert_index(scope, fingerprint, index.clone());
+            return Ok(response::from_bytes(200, JSON, index));
         }
-        let key = keys.remove(below).ok_or_else(Status::no_such_resource)?;
+        let key = keys.remove(subpath).ok_or_else(Status::no_such_resource)?;
         if negotiate::check_json(headers).is_err() {
             return Ok(not_acceptable());
         }
         let document = self.document(context, scope, key, infos).await?;
-        let mut response = tagged(headers, JSON, &document);
+        let mut response = respond_with_etag(headers, JSON, &document);
         let query = head.uri.query().unwrap_or("");
         if query.strip_prefix("hash=") == Some(&*document.hash) {
             response.headers_mut().insert(CACHE_CONTROL, IMMUTABLE);
@@ -120,83 +123,88 @@ impl Cache {
         Ok(response)
     }
 
-    pub async fn answer_v2(
+    pub async fn respond_v2(
         self: &Arc<Self>,
         context: &RequestContext,
         headers: &HeaderMap,
     ) -> Result<Response<Body>, Status> {
-        let mut response = match v2::Form::accepted(headers) {
+        let mut response = match v2::DocumentFormat::negotiate(headers) {
             None => not_acceptable(),
-            Some(form) => {
+            Some(format) => {
                 let scope = context.cluster.as_ref().ok_or_else(Status::no_such_resource)?;
                 let infos = context.surface.resolver.list(scope);
                 let content = infos.iter().map(|info| info.content_hash).collect();
-                let document = self.document(context, scope, Key::V2(form, content), infos).await?;
-                tagged(headers, form.media(), &document)
+                let document =
+                    self.document(context, scope, DocumentKey::V2(format, content), infos).await?;
+                respond_with_etag(headers, format.media_type(), &document)
             }
         };
         response.headers_mut().append(VARY, HeaderValue::from_static("Accept"));
         Ok(response)
     }
 
-    /// The document, written by the first who asks. `infos` are the cluster's resources.
+    /// Returns a document, rendering it on a cache miss. `infos` are the cluster's resources.
     async fn document(
         self: &Arc<Self>,
         context: &RequestContext,
         scope: &ClusterScope,
-        key: Key,
+        key: DocumentKey,
         infos: Vec<Arc<ResourceInfo>>,
     ) -> Result<Document, Status> {
-        let kept = || self.kept.lock().document(&key);
-        if let Some(document) = kept() {
+        let cached = || self.cached.lock().document(&key);
+        if let Some(document) = cached() {
             return Ok(document);
         }
-        let _turn = self.writing.take((scope.clone(), key.clone())).await;
-        if let Some(document) = kept() {
+        let _guard = self.render_locks.lock((scope.clone(), key.clone())).await;
+        if let Some(document) = cached() {
             return Ok(document);
         }
-        let (of, cache) = (key.clone(), self.clone());
-        let write = move || {
-            // Another cluster may have asked for it meanwhile.
-            if let Some(document) = cache.kept.lock().document(&of) {
+        let (job_key, cache) = (key.clone(), self.clone());
+        let render = move || {
+            // Another cluster may have rendered it while this job was queued.
+            if let Some(document) = cache.cached.lock().document(&job_key) {
                 return Some(document.body);
             }
             let infos: Vec<&ResourceInfo> = infos.iter().map(|info| &**info).collect();
-            of.write(&infos).map(Packed::new)
+            job_key.render(&infos).map(CachedBody::new)
         };
-        let body = context.surface.pool.run(scope, write).await?.ok_or_else(|| {
+        let body = context.surface.pool.run(scope, render).await?.ok_or_else(|| {
             let why = "the OpenAPI document is too large: this workspace serves too many resources";
             Status::new(507, Reason::Unknown, why)
         })?;
         let document = Document { body, hash: key.hash(&self.version) };
-        self.kept.lock().keep(key, document.clone());
+        self.cached.lock().insert(key, document.clone());
         Ok(document)
     }
 }
 
-/// Without a body, as Go answers here.
+/// Returns a 406 without a body, as Go does for these paths.
 fn not_acceptable() -> Response<Body> {
-    let mut response = answer::head(406, JSON, Body::empty());
+    let mut response = response::from_body(406, JSON, Body::empty());
     response.headers_mut().remove(CONTENT_TYPE);
     response
 }
 
-/// The document, or 304 for who has it already.
-fn tagged(headers: &HeaderMap, media: &'static str, document: &Document) -> Response<Body> {
+/// Responds with the document, or with a 304 if the client already has it.
+fn respond_with_etag(
+    headers: &HeaderMap,
+    media: &'static str,
+    document: &Document,
+) -> Response<Body> {
     let etag = format!("\"{}\"", document.hash);
     let matches = headers.get(IF_NONE_MATCH).is_some_and(|v| v.as_bytes() == etag.as_bytes());
     let mut response = if matches {
-        answer::head(304, media, Body::empty())
+        response::from_body(304, media, Body::empty())
     } else {
-        document.body.answer(headers, media)
+        document.body.to_response(headers, media)
     };
-    let etag = HeaderValue::try_from(etag).expect("hex digits in quotes");
+    let etag = HeaderValue::try_from(etag).expect("hex digits are a valid header value");
     response.headers_mut().insert(ETAG, etag);
     response
 }
 
-/// The documents of a cluster, by their paths: `api/v1`, `apis/<group>/<version>`, `apis`.
-fn keys(infos: &[Arc<ResourceInfo>]) -> BTreeMap<String, Key> {
+/// Returns a cluster's document keys by path, such as `api/v1`, `apis/<group>/<version>` or `apis`.
+fn keys(infos: &[Arc<ResourceInfo>]) -> BTreeMap<String, DocumentKey> {
     let mut content: HashMap<Gv, Vec<u64>> = HashMap::new();
     for info in infos {
         for version in info.versions.iter().filter(|v| v.served) {
@@ -204,16 +212,17 @@ fn keys(infos: &[Arc<ResourceInfo>]) -> BTreeMap<String, Key> {
             content.entry(gv).or_default().push(info.content_hash);
         }
     }
-    let listings =
-        listings(infos.iter().map(|info| &**info)).into_iter().map(|l| (l.path(), Key::Listing(l)));
+    let listings = discovery_listings(infos.iter().map(|info| &**info))
+        .into_iter()
+        .map(|l| (l.path(), DocumentKey::Listing(l)));
     let resources = content
         .into_iter()
-        .map(|(gv, content)| (openapi::path_of(&gv), Key::Resources(gv, content.into())));
+        .map(|(gv, content)| (openapi::path_of(&gv), DocumentKey::Resources(gv, content.into())));
     listings.chain(resources).collect()
 }
 
-/// Discovery is documented where its groups are compiled in.
-fn listings<'a>(infos: impl Iterator<Item = &'a ResourceInfo>) -> Vec<Listing> {
+/// Returns the discovery endpoints to document. Only built-in groups get their own entry.
+fn discovery_listings<'a>(infos: impl Iterator<Item = &'a ResourceInfo>) -> Vec<Listing> {
     let builtin = infos.filter(|info| info.is_builtin() && !info.gr.group.is_empty());
     let served = builtin.filter(|info| info.versions.iter().any(|v| v.served));
     let mut out: Vec<Listing> =
@@ -223,8 +232,9 @@ fn listings<'a>(infos: impl Iterator<Item = &'a ResourceInfo>) -> Vec<Listing> {
     out
 }
 
-impl Key {
-    /// Differs for documents that differ. Another version of the server may write others.
+impl DocumentKey {
+    /// Returns a hash that identifies the document's content. It includes the server version,
+    /// because other versions may render the document differently.
     fn hash(&self, version: &[u8]) -> Arc<str> {
         let mut content = version.to_vec();
         let hashes = match self {
@@ -236,8 +246,8 @@ impl Key {
                 content.extend(gv.to_string().bytes());
                 hashes
             }
-            Self::V2(form, hashes) => {
-                content.extend(form.media().bytes());
+            Self::V2(format, hashes) => {
+                content.extend(format.media_type().bytes());
                 hashes
             }
         };
@@ -245,52 +255,54 @@ impl Key {
         openapi::hash(&content).into()
     }
 
-    /// `None`: the document is too large.
-    fn write(&self, infos: &[&ResourceInfo]) -> Option<Vec<u8>> {
+    /// Renders the document. Returns `None` if it is too large.
+    fn render(&self, infos: &[&ResourceInfo]) -> Option<Vec<u8>> {
         let document = match self {
-            Self::Listing(listing) => json::to_vec(&listing.document(&described)),
-            Self::Resources(gv, _) => openapi::document(gv, infos, &described),
-            Self::V2(form, _) => form.write(infos, &listings(infos.iter().copied()))?,
+            Self::Listing(listing) => json::to_vec(&listing.document(&component_with_docs)),
+            Self::Resources(gv, _) => openapi::document(gv, infos, &component_with_docs),
+            Self::V2(format, _) => {
+                format.render(infos, &discovery_listings(infos.iter().copied()))?
+            }
         };
         (document.len() <= DOCUMENT_BYTES_MAX).then_some(document)
     }
 }
 
-impl Kept {
+impl Generations {
     fn index(&mut self, scope: &ClusterScope, fingerprint: u64) -> Option<Bytes> {
-        if let Some((at, index)) = self.new.indexes.get(scope) {
-            return (*at == fingerprint).then(|| index.clone());
+        if let Some((cached_fingerprint, index)) = self.new.indexes.get(scope) {
+            return (*cached_fingerprint == fingerprint).then(|| index.clone());
         }
-        let (at, index) = self.old.indexes.remove(scope)?;
-        self.keep_index(scope, at, index.clone());
-        (at == fingerprint).then_some(index)
+        let (cached_fingerprint, index) = self.old.indexes.remove(scope)?;
+        self.insert_index(scope, cached_fingerprint, index.clone());
+        (cached_fingerprint == fingerprint).then_some(index)
     }
 
-    fn document(&mut self, key: &Key) -> Option<Document> {
+    fn document(&mut self, key: &DocumentKey) -> Option<Document> {
         if let Some(document) = self.new.documents.get(key) {
             return Some(document.clone());
         }
         let document = self.old.documents.remove(key)?;
-        self.keep(key.clone(), document.clone());
+        self.insert(key.clone(), document.clone());
         Some(document)
     }
 
-    fn keep_index(&mut self, scope: &ClusterScope, fingerprint: u64, index: Bytes) {
+    fn insert_index(&mut self, scope: &ClusterScope, fingerprint: u64, index: Bytes) {
         self.make_room(index.len());
-        if let Some((_, before)) = self.new.indexes.insert(scope.clone(), (fingerprint, index)) {
-            self.new.n_bytes -= before.len();
+        if let Some((_, replaced)) = self.new.indexes.insert(scope.clone(), (fingerprint, index)) {
+            self.new.n_bytes -= replaced.len();
         }
     }
 
-    fn keep(&mut self, key: Key, document: Document) {
+    fn insert(&mut self, key: DocumentKey, document: Document) {
         self.make_room(document.body.len());
-        if let Some(before) = self.new.documents.insert(key, document) {
-            self.new.n_bytes -= before.body.len();
+        if let Some(replaced) = self.new.documents.insert(key, document) {
+            self.new.n_bytes -= replaced.body.len();
         }
     }
 
     fn make_room(&mut self, n_bytes: usize) {
-        if self.new.n_bytes + n_bytes > KEPT_BYTES_MAX / 2 {
+        if self.new.n_bytes + n_bytes > CACHE_BYTES_MAX / 2 {
             self.old = std::mem::take(&mut self.new);
         }
         self.new.n_bytes += n_bytes;

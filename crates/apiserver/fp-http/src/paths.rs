@@ -1,4 +1,4 @@
-//! Requests that are not for a resource: discovery, OpenAPI, health, metrics and the like.
+//! Handles non-resource requests, such as discovery, OpenAPI, health checks and metrics.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use fp_base::url::{self, Route};
 use fp_object::status::Status;
 use fp_object::{Value, json};
 use fp_verbs::RequestContext;
-use fp_verbs::limits::memory::Share;
+use fp_verbs::limits::memory::MemoryReservation;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response};
@@ -17,7 +17,7 @@ use crate::body::Body;
 use crate::health::Health;
 use crate::negotiate::{self, JSON};
 use crate::statusz::Statusz;
-use crate::{answer, discovery, openapi, pprof, unknown};
+use crate::{discovery, not_found, openapi, pprof, response};
 
 const EXPOSITION: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4");
 const OPENID_CONFIGURATION: &str = "/.well-known/openid-configuration";
@@ -30,7 +30,7 @@ pub struct OpenId {
     pub keys: fp_object::Value,
 }
 
-pub struct Paths {
+pub struct NonResourceHandler {
     pub health: Health,
     pub version: Bytes,
     pub statusz: Statusz,
@@ -42,25 +42,25 @@ pub struct Paths {
     pub profiling: bool,
 }
 
-impl Paths {
+impl NonResourceHandler {
     pub async fn respond(
         &self,
         context: &RequestContext,
         head: &Parts,
-        share: &Share,
+        reservation: &MemoryReservation,
     ) -> Result<Response<Body>, Status> {
         let path = context.attributes().path.unwrap_or_default();
-        let found = match url::route(path) {
-            Route::Discovery(found) => self.discovery.answer(context, &head.headers, found).await,
+        let result = match url::route(path) {
+            Route::Discovery(route) => self.discovery.respond(context, &head.headers, route).await,
             Route::NonResource => self.get(context, head, path).await,
-            Route::Resource(_) => Err(unknown::method_not_allowed()),
+            Route::Resource(_) => Err(not_found::method_not_allowed()),
         };
-        match found {
-            Err(status) if unknown::is_no_such_resource(&status) => Err(status),
+        match result {
+            Err(status) if not_found::is_no_such_resource(&status) => Err(status),
             _ if !matches!(head.method, Method::GET | Method::HEAD) => {
-                Err(unknown::method_not_allowed())
+                Err(not_found::method_not_allowed())
             }
-            found => answer::finish_read(found?, head, share).await,
+            result => response::finish_read(result?, head, reservation).await,
         }
     }
 
@@ -73,39 +73,41 @@ impl Paths {
         if Health::serves(path) {
             let report = self.health.report(path, head.uri.query());
             let report = report.ok_or_else(Status::no_such_resource)?;
-            return Ok(answer::text(report.code, report.text));
+            return Ok(response::text(report.code, report.text));
         }
-        // Tenants may read every path in their own workspaces, also through a virtual one.
+        // Tenants can authorize any path in their own workspaces, even through a virtual workspace,
+        // so server-wide paths must not be served there.
         if url::is_shard_path(path) && !context.workspace.is_empty() {
             return Err(Status::no_such_resource());
         }
         match path.strip_suffix('/').filter(|p| !p.is_empty()).unwrap_or(path) {
             "/" | "/index.html" => {
-                Ok(answer::json(&serde_json::json!({ "paths": self.all(context) })))
+                Ok(response::json(&serde_json::json!({ "paths": self.index_paths(context) })))
             }
             "/version" => {
                 negotiate::check_json(&head.headers)?;
-                Ok(answer::whole(200, JSON, self.version.clone()))
+                Ok(response::from_bytes(200, JSON, self.version.clone()))
             }
             "/metrics" => self.metrics().await,
             "/metrics/slis" => Ok(exposition(self.health.metrics())),
             "/statusz" => {
-                self.statusz.answer(negotiate::statusz(&head.headers), &self.all(context))
+                self.statusz.respond(negotiate::statusz(&head.headers), &self.index_paths(context))
             }
-            "/openapi/v2" => self.openapi.answer_v2(context, &head.headers).await,
+            "/openapi/v2" => self.openapi.respond_v2(context, &head.headers).await,
             path if path == "/openapi/v3" || path.starts_with("/openapi/v3/") => {
-                self.openapi.answer_v3(context, head, path).await
+                self.openapi.respond_v3(context, head, path).await
             }
             OPENID_CONFIGURATION => self.openid(JSON, |documents| &documents.configuration),
             OPENID_KEYS => self.openid("application/jwk-set+json", |documents| &documents.keys),
             path if path.starts_with(pprof::ROOT) => {
-                pprof::answer(self.profiling, path, &context.request.query).await
+                pprof::respond(self.profiling, path, &context.request.query).await
             }
             _ => Err(Status::no_such_resource()),
         }
     }
 
-    /// Some collectors count all workspaces, so this leaves the request threads.
+    /// Renders the metrics on a blocking thread, because some collectors iterate over all
+    /// workspaces.
     async fn metrics(&self) -> Result<Response<Body>, Status> {
         let mut families = self.server_metrics.gather();
         let render = tokio::task::spawn_blocking(move || {
@@ -115,8 +117,8 @@ impl Paths {
         render.await.map_err(Status::internal)?.map(exposition).map_err(Status::internal)
     }
 
-    /// The paths that the index lists.
-    fn all(&self, context: &RequestContext) -> Vec<String> {
+    /// Returns the paths listed at `/`.
+    fn index_paths(&self, context: &RequestContext) -> Vec<String> {
         let mut paths = discovery::paths(context);
         paths.extend(self.health.paths());
         let others = [
@@ -136,7 +138,7 @@ impl Paths {
         paths
     }
 
-    /// A document of service account issuer discovery, which relying parties may keep for an hour
+    /// Serves a service account issuer discovery document. Relying parties may cache it for an hour
     /// (`kubernetes/pkg/routes/openidmetadata.go`).
     fn openid(
         &self,
@@ -144,15 +146,15 @@ impl Paths {
         document: fn(&OpenId) -> &Value,
     ) -> Result<Response<Body>, Status> {
         let documents = self.openid.as_ref().ok_or_else(Status::no_such_resource)?;
-        let mut response = answer::whole(200, media, json::to_vec(document(documents)));
-        let kept = HeaderValue::from_static("public, max-age=3600");
-        response.headers_mut().insert(CACHE_CONTROL, kept);
+        let mut response = response::from_bytes(200, media, json::to_vec(document(documents)));
+        let cache_control = HeaderValue::from_static("public, max-age=3600");
+        response.headers_mut().insert(CACHE_CONTROL, cache_control);
         Ok(response)
     }
 }
 
 fn exposition(text: String) -> Response<Body> {
-    let mut response = answer::text(200, text);
+    let mut response = response::text(200, text);
     response.headers_mut().insert(CONTENT_TYPE, EXPOSITION);
     response
 }

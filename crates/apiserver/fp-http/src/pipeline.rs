@@ -1,4 +1,4 @@
-//! The order in which a request is handled. Start reading at [`Server::respond`].
+//! The request pipeline. Start reading at [`Server::respond`].
 
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
@@ -10,8 +10,8 @@ use fp_verbs::RequestContext;
 use fp_verbs::context::Stage;
 use fp_verbs::limits::fairness::Seats;
 use fp_verbs::limits::fairness::pacing::Pacer;
-use fp_verbs::limits::memory::Share;
-use fp_verbs::request::{Verb, flag};
+use fp_verbs::limits::memory::MemoryReservation;
+use fp_verbs::request::{Verb, query_flag};
 use futures_util::FutureExt;
 use http::header::{ACCEPT, EXPECT};
 use http::request::Parts;
@@ -22,28 +22,28 @@ use crate::body::{self, Body, RequestBody};
 use crate::exchange::Exchange;
 use crate::mounts::Destination;
 use crate::server::Server;
-use crate::{answer, deadline, drain, identity, negotiate, resource, spare, unknown};
+use crate::{deadline, drain, identity, negotiate, not_found, overhead, resource, response};
 
 impl Server {
-    /// Answers one request: the same for a connection and for a test without sockets.
+    /// Handles one request. Tests call this directly, without a socket.
     pub async fn handle(
         self: Arc<Self>,
         request: Request<impl RequestBody>,
         peer: Arc<Peer>,
     ) -> Response<Body> {
         let (head, mut body) = request.into_parts();
-        let _counted = self.inflight.request(&head.method);
+        let _inflight_guard = self.inflight.request(&head.method);
         let mut exchange = Exchange::begin(&head, &peer, self.mounts.shard());
         let outcome = {
             let work = pin!(self.respond(&mut exchange, &head, &peer, &mut body));
             AssertUnwindSafe(work).catch_unwind().await
         };
         let mut response = self.finish(exchange, &head, outcome.ok()).await;
-        self.release(head, &peer, &mut body, &mut response).await;
+        self.prepare_connection(head, &peer, &mut body, &mut response).await;
         response
     }
 
-    /// The filters, in order. Each one fills in its part of the context.
+    /// Runs the filters in order. Each one fills in its part of the context.
     async fn respond(
         &self,
         exchange: &mut Exchange,
@@ -52,29 +52,30 @@ impl Server {
         body: &mut impl RequestBody,
     ) -> Result<Response<Body>, Status> {
         let Exchange { context, pacer, long_head } = exchange;
-        // A long head is paid for before anything is copied out of it.
-        *long_head = spare::cover_head(&self.memory, peer, head)?;
+        // Reserve memory for a long request head before copying anything out of it.
+        *long_head = overhead::reserve_for_head(&self.memory, peer, head)?;
         // The surface and the cluster come first, because authentication may depend on them. If the
         // cluster does not exist, that error is held back until authorization has decided.
         let (destination, lookup) = self.mounts.locate(context, head)?;
-        if let Some(refusal) = self.drain.refusal(head) {
-            return Ok(refusal);
+        if let Some(rejection) = self.drain.rejection(head) {
+            return Ok(rejection);
         }
-        let deadline = deadline::of(context)?;
+        let deadline = deadline::for_request(context)?;
         let filters = pin!(async {
             identity::authenticate(context, &*self.authenticator, head, peer).await?;
             if long_head.is_some() {
-                // From now on the connection's user pays for the head, not all anonymous callers.
-                *long_head = spare::cover_head(&self.memory, peer, head)?;
+                // Charge the head to the authenticated user instead of the shared anonymous budget.
+                *long_head = overhead::reserve_for_head(&self.memory, peer, head)?;
             }
             // The audit policy applies to the caller, and must see a failed impersonation.
             let received = context.begin_audit();
-            if let Some(asked) = identity::asked(&head.headers)? {
-                Box::pin(self.impersonate(context, pacer, asked)).await?;
+            if let Some(requested) = identity::parse_impersonation(&head.headers)? {
+                Box::pin(self.impersonate(context, pacer, requested)).await?;
             }
             // The queue needs the user. It comes before authorization, which tenants can make
             // expensive because they write the rules.
-            let (_seats, share) = self.enqueue(context, pacer, body.size_hint().lower()).await?;
+            let (_seats, reservation) =
+                self.enqueue(context, pacer, body.size_hint().lower()).await?;
             // Waiting for audit comes after the queue, which limits how many requests do so.
             context.await_audit(received).await?;
             let span = self.span(context, head);
@@ -83,17 +84,25 @@ impl Server {
                 let authorized = lookup.authorize(context).await?;
                 match destination {
                     Destination::Resource => {
-                        resource::respond(context, authorized, head, body, &share, &self.drain)
-                            .await
+                        resource::respond(
+                            context,
+                            authorized,
+                            head,
+                            body,
+                            &reservation,
+                            &self.drain,
+                        )
+                        .await
                     }
-                    Destination::Path => self.paths.respond(context, head, &share).await,
+                    Destination::Path => self.paths.respond(context, head, &reservation).await,
                     Destination::External(backend) => {
-                        Box::pin(backend.forward(context, head, body, &share, &self.drain)).await
+                        Box::pin(backend.forward(context, head, body, &reservation, &self.drain))
+                            .await
                     }
                 }
             });
-            // Long steps leave the request threads, and the flow pays for the time.
-            share.work(pin!(pacer.measure(handler))).instrument(span).await
+            // Move long steps off the request threads, and charge the time to the flow.
+            reservation.run_steps(pin!(pacer.measure(handler))).instrument(span).await
         });
         tokio::time::timeout(deadline, filters).await.map_err(|_| deadline::timed_out())?
     }
@@ -103,13 +112,13 @@ impl Server {
         &self,
         context: &mut RequestContext,
         pacer: &mut Pacer,
-        asked: identity::Asked,
+        requested: identity::ImpersonationRequest,
     ) -> Result<(), Status> {
         context.is_health_check = false;
         let (surface, cluster) = (context.surface.clone(), context.cluster.clone());
-        let checks = pin!(identity::act_as(
+        let checks = pin!(identity::impersonate(
             &*surface.authorizer,
-            asked,
+            requested,
             context.caller.clone(),
             cluster.as_ref()
         ));
@@ -117,14 +126,14 @@ impl Server {
         context.user = if context.caller.is_master() {
             checks.await?
         } else {
-            let (_seats, share) = self.enqueue(context, pacer, 0).await?;
-            share.work(pin!(pacer.measure(checks))).await?
+            let (_seats, reservation) = self.enqueue(context, pacer, 0).await?;
+            reservation.run_steps(pin!(pacer.measure(checks))).await?
         };
         Ok(())
     }
 
-    /// The request's span. Only an authenticated caller may make it part of a trace, because that
-    /// overrides the sampling rate.
+    /// Returns the request's span. Only authenticated callers may attach it to a trace, because
+    /// that overrides the sampling rate.
     fn span(&self, context: &RequestContext, head: &Parts) -> tracing::Span {
         if let Some(join) = self.join_trace
             && context.caller.name != fp_auth::ANONYMOUS
@@ -135,25 +144,25 @@ impl Server {
         context.span.clone()
     }
 
-    /// Waits for seats, which the request holds until its response begins, and for one of the
-    /// user's slots, which it holds until the response has been sent.
+    /// Waits for seats and for one of the user's response permits. The request holds the seats
+    /// until its response starts, and the permit until the response has been sent.
     async fn enqueue(
         &self,
         context: &mut RequestContext,
         pacer: &mut Pacer,
         body_bytes: u64,
-    ) -> Result<(Option<Seats>, Share), Status> {
+    ) -> Result<(Option<Seats>, MemoryReservation), Status> {
         if context.is_health_check {
-            return Ok((None, self.memory.share(context.payer())));
+            return Ok((None, self.memory.new_reservation(context.payer())));
         }
         let seats = match &self.fairness {
             Some(fairness) => Some(fairness.admit(context, pacer, body_bytes as usize).await?),
             None => None,
         };
-        Ok((seats, self.memory.enter(context.payer()).await?))
+        Ok((seats, self.memory.admit(context.payer()).await?))
     }
 
-    /// Turns the outcome into a response and records it. `None` stands for a panic.
+    /// Turns the outcome into a response and records it. `None` means that the handler panicked.
     async fn finish(
         &self,
         mut exchange: Box<Exchange>,
@@ -163,7 +172,7 @@ impl Server {
         let context = &mut exchange.context;
         // A request to an external backend has no verb.
         let is_watch = context.action.verb().map_or_else(
-            || flag(&context.request.query, "watch") == Some(true),
+            || query_flag(&context.request.query, "watch") == Some(true),
             |verb| verb == Verb::Watch,
         );
         let stage = match &outcome {
@@ -183,19 +192,20 @@ impl Server {
             Err(status) => (error_response(context, head, &status), Some(status)),
         };
         if error.is_some() || context.is_health_check {
-            response = spare::without_slot(response);
+            response = overhead::mark_without_permit(response);
         }
-        answer::warn(response.headers_mut(), &context.warnings);
-        let id =
-            HeaderValue::from_str(&context.id).expect("it was generated or read from a header");
-        response.headers_mut().insert(answer::AUDIT_ID, id);
+        response::add_warnings(response.headers_mut(), &context.warnings);
+        let id = HeaderValue::from_str(&context.id).expect("the audit ID is a valid header value");
+        response.headers_mut().insert(response::AUDIT_ID, id);
         context.finish(stage, response.status().as_u16(), error).await;
-        response.map(|body| exchange.follow(body, is_watch.then(|| self.inflight.long_running())))
+        response.map(|body| {
+            exchange.attach_to_body(body, is_watch.then(|| self.inflight.long_running()))
+        })
     }
 
     /// Prepares the connection for the response: bounds the memory of unread errors, and discards
     /// an unread request body.
-    async fn release(
+    async fn prepare_connection(
         &self,
         head: Parts,
         peer: &Peer,
@@ -203,28 +213,30 @@ impl Server {
         response: &mut Response<Body>,
     ) {
         let is_multiplexed = head.version == Version::HTTP_2;
-        // With `Expect: 100-continue` the client only sends a body that we ask for.
+        // With `Expect: 100-continue`, the client does not send the body unless we ask for it.
         let is_sending = !body.is_end_stream() && !head.headers.contains_key(EXPECT);
         drop(head);
         if is_multiplexed {
-            spare::cover_response(&self.memory, peer, response);
-            drain::send_away(response, self.goaway_chance);
+            overhead::reserve_for_response(&self.memory, peer, response);
+            drain::maybe_send_goaway(response, self.goaway_chance);
         }
         if is_sending && response.status() != http::StatusCode::GATEWAY_TIMEOUT {
-            let spare = is_multiplexed.then(|| spare::take(&self.memory, peer, 0));
-            if spare.as_ref().is_none_or(Option::is_some) {
+            let permit = is_multiplexed.then(|| overhead::try_reserve(&self.memory, peer, 0));
+            if permit.as_ref().is_none_or(Option::is_some) {
                 body::discard(body).await;
             }
         }
     }
 }
 
-/// The only place where an error becomes a response.
+/// Converts an error into a response. All errors from the pipeline go through here.
 fn error_response(context: &RequestContext, head: &Parts, status: &Status) -> Response<Body> {
-    if unknown::is_no_such_resource(status) && !unknown::has_routes(&context.action) {
-        return unknown::page();
+    if not_found::is_no_such_resource(status) && !not_found::is_under_builtin_route(&context.action)
+    {
+        return not_found::page();
     }
-    let mut response = answer::refuse(status, negotiate::refusal(head.headers.get(ACCEPT)));
-    answer::prettify(&mut response, &head.headers, head.uri.query());
+    let mut response =
+        response::from_status(status, negotiate::error_format(head.headers.get(ACCEPT)));
+    response::prettify(&mut response, &head.headers, head.uri.query());
     response
 }

@@ -3,23 +3,24 @@
 use bytes::Bytes;
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
+use fp_verbs::RequestContext;
 use fp_verbs::context::Authorized;
-use fp_verbs::limits::memory::Share;
+use fp_verbs::limits::memory::MemoryReservation;
 use fp_verbs::request::{Method, Verb};
-use fp_verbs::{RequestContext, response};
+use fp_verbs::response::Response as VerbResponse;
 use http::request::Parts;
 use http::{HeaderMap, Response};
 
 use crate::body::{self, Body, RequestBody};
 use crate::drain::Drain;
-use crate::negotiate::{self, Accepted, Format, Offer, Shape};
-use crate::{answer, encode, list, table, unknown, watch};
+use crate::negotiate::{self, Format, NegotiatedMedia, Representation, SupportedMedia};
+use crate::{encode, list, not_found, response, table, watch};
 
-/// kcp's header of a SubjectAccessReview that skips what only concerns its own cluster; honoured
-/// for `system:masters`.
+/// The header that requests a kcp "deep" SubjectAccessReview, which skips the checks for access to
+/// the workspace itself. It is only honoured for `system:masters`.
 const DEEP_SAR: &str = "x-kcp-internal-deep-subjectaccessreview";
 
-/// The method of a resource request; others are no verb of Kubernetes.
+/// Converts an HTTP method. Returns `None` if it does not correspond to a Kubernetes verb.
 pub fn method(method: &http::Method) -> Option<Method> {
     Some(match *method {
         http::Method::GET | http::Method::HEAD => Method::Get,
@@ -36,77 +37,89 @@ pub async fn respond(
     authorized: Authorized,
     head: &Parts,
     body: &mut impl RequestBody,
-    share: &Share,
+    reservation: &MemoryReservation,
     drain: &Drain,
 ) -> Result<Response<Body>, Status> {
-    let (accepted, include) = match read(context, head, body, share).await {
-        Ok(form) => form,
+    let (negotiated, include) = match read_request(context, head, body, reservation).await {
+        Ok(output) => output,
         Err(status) if is_served(context) => return Err(status),
         Err(_) => return Err(Status::no_such_resource()),
     };
-    let served = fp_verbs::serve(context, share, authorized).await?;
+    let result = fp_verbs::serve(context, reservation, authorized).await?;
     let mut response =
-        encode_response(context, served, accepted, include, head, share, drain).await?;
+        encode_response(context, result, negotiated, include, head, reservation, drain).await?;
     if matches!(context.action.verb(), Some(Verb::Get | Verb::List)) {
-        return answer::finish_read(response, head, share).await;
+        return response::finish_read(response, head, reservation).await;
     }
-    answer::prettify(&mut response, &head.headers, head.uri.query());
+    response::prettify(&mut response, &head.headers, head.uri.query());
     // The memory reserved for the request also covers its response.
-    Ok(response.map(|body| body.until_sent(share.clone())))
+    Ok(response.map(|body| body.hold_until_sent(reservation.clone())))
 }
 
-/// Fills in the body and its media type, and returns the form of the response.
-async fn read(
+/// Reads the body and its media type into the context, and returns the negotiated response format.
+async fn read_request(
     context: &mut RequestContext,
     head: &Parts,
     body: &mut impl RequestBody,
-    share: &Share,
-) -> Result<(Accepted, table::Include), Status> {
-    // Checked before the verb runs: a write that has happened must not be reported as rejected.
-    let form = (accepted(context, &head.headers)?, table::include(&context.request.query)?);
-    let method = method(&head.method).ok_or_else(unknown::method_not_allowed)?;
-    // The type of a delete's body matters only when there is one.
+    reservation: &MemoryReservation,
+) -> Result<(NegotiatedMedia, table::Include), Status> {
+    // Negotiate before the verb runs, so that a successful write is never reported as rejected.
+    let output = (
+        negotiate_response(context, &head.headers)?,
+        table::parse_include(&context.request.query)?,
+    );
+    let method = method(&head.method).ok_or_else(not_found::method_not_allowed)?;
+    // A DELETE without a body needs no content type.
     if method == Method::Get || (method == Method::Delete && body.is_end_stream()) {
-        return Ok(form);
+        return Ok(output);
     }
     context.request.deep_sar =
         context.user.is_master() && head.headers.get(DEEP_SAR).is_some_and(|v| v == "true");
     context.request.media = match negotiate::content_type(&head.headers, method) {
         Err(_) if method == Method::Patch && is_builtin(context) => {
-            return Err(negotiate::no_patch_type());
+            return Err(negotiate::unsupported_patch_type());
         }
         media => media?,
     };
-    context.request.body = body::read(body, share).await?;
-    // The client decides how long its body takes, and access through a gate can end meanwhile.
+    context.request.body = body::read(body, reservation).await?;
+    // Authorize again. The client can delay its body, and the gate may have revoked access in the
+    // meantime.
     if context.surface.gate.is_some() {
         context.authorize().await?;
     }
-    Ok(form)
+    Ok(output)
 }
 
-/// Negotiates the form of the response.
-fn accepted(context: &mut RequestContext, headers: &HeaderMap) -> Result<Accepted, Status> {
+fn negotiate_response(
+    context: &mut RequestContext,
+    headers: &HeaderMap,
+) -> Result<NegotiatedMedia, Status> {
     let verb = context.action.verb();
-    let offer = Offer { protobuf: true, tables: true, watch: verb == Some(Verb::Watch) };
-    let preferred = negotiate::accept(headers, offer);
+    let supported =
+        SupportedMedia { protobuf: true, tables: true, watch: verb == Some(Verb::Watch) };
+    let preferred = negotiate::accept(headers, supported);
     if preferred.is_err() && is_builtin(context) {
         negotiate::check_route(headers, verb.is_some_and(Verb::is_collection_read))?;
     }
-    let mut accepted = preferred?;
-    // Not every resource has these forms. If it does not exist, the verbs report that.
+    let mut negotiated = preferred?;
+    // Not every resource supports tables and protobuf. If the resource does not exist, the verb
+    // handler reports that later.
     if matches!(
-        (accepted.shape, accepted.format),
-        (Shape::Table, _) | (Shape::Full, Format::Protobuf)
+        (negotiated.representation, negotiated.format),
+        (Representation::Table, _) | (Representation::Full, Format::Protobuf)
     ) {
-        let Ok(info) = context.resource() else { return Ok(Accepted::JSON) };
-        let possible = Offer { protobuf: info.proto.is_some(), tables: has_table(&info), ..offer };
-        if possible != offer {
-            accepted = negotiate::accept(headers, possible)?;
+        let Ok(info) = context.resource() else { return Ok(NegotiatedMedia::JSON) };
+        let possible = SupportedMedia {
+            protobuf: info.proto.is_some(),
+            tables: has_table(&info),
+            ..supported
+        };
+        if possible != supported {
+            negotiated = negotiate::accept(headers, possible)?;
         }
     }
-    context.request.partial = accepted.shape == Shape::Partial;
-    Ok(accepted)
+    context.request.partial = negotiated.representation == Representation::Partial;
+    Ok(negotiated)
 }
 
 fn is_builtin(context: &mut RequestContext) -> bool {
@@ -116,57 +129,61 @@ fn is_builtin(context: &mut RequestContext) -> bool {
 fn is_served(context: &mut RequestContext) -> bool {
     match context.resource() {
         Ok(info) => info.version(context.attributes().version).is_some_and(|v| v.served),
-        Err(status) => !unknown::is_no_such_resource(&status),
+        Err(status) => !not_found::is_no_such_resource(&status),
     }
 }
 
-/// What is only asked and never stored, as a review, is in no table
-/// (`endpoints/handlers/rest.go`: `TableConvertor`).
+/// Returns whether a resource can be shown as a table. Create-only resources such as reviews cannot
+/// (`TableConvertor` in `endpoints/handlers/rest.go`).
 fn has_table(info: &ResourceInfo) -> bool {
     info.verbs != ["create"]
 }
 
 async fn encode_response(
     context: &RequestContext,
-    response: response::Response,
-    accepted: Accepted,
+    response: VerbResponse,
+    negotiated: NegotiatedMedia,
     include: table::Include,
     head: &Parts,
-    share: &Share,
+    reservation: &MemoryReservation,
     drain: &Drain,
 ) -> Result<Response<Body>, Status> {
-    let content_type = accepted.format.content_type();
+    let content_type = negotiated.format.content_type();
     Ok(match response {
-        response::Response::Watch(watch) => {
-            watch::stream(watch, accepted, include, drain.of_watch(head), context.recheck())
+        VerbResponse::Watch(watch) => {
+            watch::stream(watch, negotiated, include, drain.for_watch(head), context.recheck())
         }
-        response::Response::Object { code, view } => {
-            let body = match accepted.shape {
-                Shape::Table => one_row(&view, accepted, include),
-                _ => encode::object(&view, accepted)?,
+        VerbResponse::Object { code, view } => {
+            let body = match negotiated.representation {
+                Representation::Table => single_row_table(&view, negotiated, include),
+                _ => encode::object(&view, negotiated)?,
             };
-            answer::whole(code, content_type, body)
+            response::from_bytes(code, content_type, body)
         }
-        response::Response::List(list) => list::answer(list, accepted, include, share).await?,
-        response::Response::Plain { code, object, proto } => {
-            let encoded = encode::plain(&object, proto, accepted.format)?;
-            answer::whole(code, encoded.format.content_type(), encoded.bytes)
+        VerbResponse::List(list) => list::respond(list, negotiated, include, reservation).await?,
+        VerbResponse::Plain { code, object, proto } => {
+            let encoded = encode::plain(&object, proto, negotiated.format)?;
+            response::from_bytes(code, encoded.format.content_type(), encoded.bytes)
         }
-        response::Response::Success { code, status } => {
+        VerbResponse::Success { code, status } => {
             let proto = Some(&fp_builtin::tables::meta::STATUS);
-            let encoded = encode::plain(&status, proto, accepted.format)?;
-            answer::whole(code, encoded.format.content_type(), encoded.bytes)
+            let encoded = encode::plain(&status, proto, negotiated.format)?;
+            response::from_bytes(code, encoded.format.content_type(), encoded.bytes)
         }
     })
 }
 
-fn one_row(view: &fp_verbs::view::View, accepted: Accepted, include: table::Include) -> Bytes {
-    let options = table::Options { include, columns: true, api_version: accepted.meta_version() };
-    write(&table::of_one(view, options), accepted)
+fn single_row_table(
+    view: &fp_verbs::view::ObjectView,
+    negotiated: NegotiatedMedia,
+    include: table::Include,
+) -> Bytes {
+    let options = table::Options { include, columns: true, api_version: negotiated.meta_version() };
+    encode_table(&table::for_object(view, options), negotiated)
 }
 
-fn write(table: &fp_object::Value, accepted: Accepted) -> Bytes {
-    match accepted.format {
+fn encode_table(table: &fp_object::Value, negotiated: NegotiatedMedia) -> Bytes {
+    match negotiated.format {
         Format::Yaml => encode::yaml(table),
         Format::Json | Format::Protobuf => fp_object::json::to_vec(table).into(),
     }

@@ -1,27 +1,28 @@
-//! The server: the parts that all requests share, and its shutdown. `pipeline.rs` handles requests.
+//! The state shared by all requests, and the steps of a shutdown. Request handling is in
+//! `pipeline.rs`.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use fp_auth::Authenticator;
 use fp_verbs::limits::fairness::{Fairness, Limits};
-use fp_verbs::limits::memory::Memory;
+use fp_verbs::limits::memory::MemoryLimiter;
 
-use crate::drain::{Drain, Leave};
+use crate::drain::{CloseSchedule, Drain};
 use crate::health::{Health, Scope};
 use crate::inflight::Inflight;
 use crate::mounts::Mounts;
-use crate::paths::{OpenId, Paths};
+use crate::paths::{NonResourceHandler, OpenId};
 use crate::statusz::Statusz;
 use crate::{discovery, openapi};
 
-/// How often a server that shuts down checks whether requests are still in progress.
-const QUIET_POLL: Duration = Duration::from_millis(10);
+/// How often to check for in-flight requests during shutdown.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Makes a request's span the child of the one that its `traceparent` header names.
+/// Makes a request's span a child of the span in its `traceparent` header.
 pub type JoinTrace = fn(&tracing::Span, &str);
 
-/// What a [`Server`] is made of.
+/// The configuration of a [`Server`].
 pub struct Config {
     pub mounts: Mounts,
     /// `None` turns fairness off.
@@ -31,27 +32,29 @@ pub struct Config {
     pub profiling: bool,
     pub authenticator: Arc<dyn Authenticator>,
     pub health: Health,
-    /// What `/version` answers.
+    /// The body of `/version`.
     pub version: fp_object::Value,
-    /// Service account issuer discovery; `None`: there is no key.
+    /// The service account issuer discovery documents, or `None` if there is no signing key.
     pub openid: Option<OpenId>,
     /// When the process started, for `/statusz`.
     pub started: String,
-    /// `host:port` that discovery names to clients.
+    /// The `host:port` that discovery advertises to clients.
     pub external_address: String,
-    /// Of HTTP/2 requests, the part (0 to 1) whose clients are asked to connect anew.
+    /// The probability, from 0 to 1, that an HTTP/2 request triggers a GOAWAY so that its client
+    /// reconnects.
     pub goaway_chance: f64,
-    /// `/readyz` passes until the end: new connections already go to another server.
+    /// Keeps `/readyz` passing during shutdown. Set this if new connections already go to another
+    /// server.
     pub stays_ready: bool,
 }
 
-/// The API server above the sockets: [`Server::handle`] answers one request.
+/// The API server, independent of sockets. [`Server::handle`] handles one request.
 pub struct Server {
     pub(crate) mounts: Mounts,
     pub(crate) authenticator: Arc<dyn Authenticator>,
     pub(crate) fairness: Option<Fairness>,
-    pub(crate) memory: Arc<Memory>,
-    pub(crate) paths: Paths,
+    pub(crate) memory: Arc<MemoryLimiter>,
+    pub(crate) paths: NonResourceHandler,
     pub(crate) inflight: Inflight,
     pub(crate) drain: Arc<Drain>,
     pub(crate) goaway_chance: f64,
@@ -61,15 +64,15 @@ pub struct Server {
 impl Server {
     pub fn new(config: Config) -> Arc<Self> {
         let drain = Arc::<Drain>::default();
-        let drains = drain.clone();
-        let shutdown = Arc::new(move || match drains.begun() {
+        let check_drain = drain.clone();
+        let shutdown = Arc::new(move || match check_drain.has_begun() {
             true => Err("the server is shutting down".to_owned()),
             false => Ok(()),
         });
-        let scope = if config.stays_ready { Scope::Named } else { Scope::Ready };
+        let scope = if config.stays_ready { Scope::ByNameOnly } else { Scope::Ready };
         let version = bytes::Bytes::from(fp_object::json::to_vec(&config.version));
         let inflight = Inflight::new();
-        let paths = Paths {
+        let paths = NonResourceHandler {
             health: config.health.with("shutdown", scope, shutdown),
             statusz: Statusz::new(&config.version, config.started),
             openid: config.openid,
@@ -92,30 +95,32 @@ impl Server {
         })
     }
 
-    /// First step of a shutdown: `/readyz` fails, unless the server stays ready, and everything else
-    /// is served as before.
+    /// Starts a shutdown. `/readyz` fails from now on, unless `stays_ready` is set. All other
+    /// requests are served as before.
     pub fn begin_drain(&self) {
         self.drain.begin();
     }
 
-    /// From now on new requests get 429 and are asked to come again, elsewhere
-    /// (`--shutdown-send-retry-after`). Health and metrics are served on.
-    pub fn refuse_requests(&self) {
-        self.drain.refuse();
+    /// Rejects new requests with a 429 so that clients retry on another server
+    /// (`--shutdown-send-retry-after`). Health checks and metrics are still served.
+    pub fn reject_new_requests(&self) {
+        self.drain.start_rejecting();
     }
 
-    /// Last step, after [`fp_net::Serving::leave`], so that clients watch on elsewhere: watches end
-    /// one after another, each after a bookmark, within `grace` or, when it is zero, a second. A
-    /// watch that begins after this is served for a second, too.
+    /// Closes all watches gradually, each after a final bookmark. This takes at most `grace`, or
+    /// one second if `grace` is zero. Watches that start later stay open for at least one second.
+    ///
+    /// Call this last, after [`fp_net::ServerHandle::start_shutdown`], so that clients resume their
+    /// watches on another server.
     pub fn end_watches(&self, grace: Duration) {
         self.drain.begin();
-        self.drain.end_watches(Leave::now(self.inflight.n_long_running(), grace));
+        self.drain.end_watches(CloseSchedule::starting_now(self.inflight.n_long_running(), grace));
     }
 
-    /// Waits until no request and no watch is being answered.
-    pub async fn quiet(&self) {
+    /// Waits until there are no in-flight requests or watches.
+    pub async fn wait_until_idle(&self) {
         while !self.inflight.is_empty() {
-            tokio::time::sleep(QUIET_POLL).await;
+            tokio::time::sleep(IDLE_POLL_INTERVAL).await;
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Handles requests while the server is still reading its store: health checks are answered at
-//! once, and other requests wait.
+//! Handles requests while the server is still loading its store. Health checks get an immediate
+//! response, and all other requests wait.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,16 @@ use tokio::sync::SetOnce;
 use crate::body::{Body, RequestBody};
 use crate::health::Health;
 use crate::server::Server;
-use crate::{answer, negotiate};
+use crate::{negotiate, response};
 
-/// How long a request waits for the server.
-const WAIT: Duration = Duration::from_secs(30);
+/// How long a request waits for the server to start.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A server that may not have started yet.
+/// Holds back requests until the server has started.
 #[derive(Clone, Default)]
-pub struct Starting(Arc<SetOnce<Arc<Server>>>);
+pub struct StartupGate(Arc<SetOnce<Arc<Server>>>);
 
-impl Starting {
+impl StartupGate {
     /// Lets requests through to the server. Called once.
     pub fn finish(&self, server: Arc<Server>) {
         let _ = self.0.set(server);
@@ -44,17 +44,18 @@ impl Starting {
         }
     }
 
-    /// Waits for the server. Returns the response to a request that is not passed on to it.
+    /// Waits for the server to start and returns `None`. Returns a response instead for a health
+    /// check or after a timeout.
     async fn wait(&self, path: &str, accept: Option<&HeaderValue>) -> Option<Response<Body>> {
         if path.starts_with("/readyz") {
-            return Some(answer::text(500, "the server is reading its store\n"));
+            return Some(response::text(500, "the server is reading its store\n"));
         }
         if Health::serves(path) {
-            return Some(answer::text(200, "ok"));
+            return Some(response::text(200, "ok"));
         }
-        tokio::time::timeout(WAIT, self.0.wait()).await.err().map(|_| {
+        tokio::time::timeout(STARTUP_TIMEOUT, self.0.wait()).await.err().map(|_| {
             let status = Status::unavailable("the server is still reading its store");
-            answer::refuse(&status, negotiate::refusal(accept))
+            response::from_status(&status, negotiate::error_format(accept))
         })
     }
 }

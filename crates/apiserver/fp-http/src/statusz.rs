@@ -1,5 +1,5 @@
-//! `/statusz`: what this process is and how long it runs, for people, or as `Statusz` of
-//! `config.k8s.io/v1beta1` (apiserver's `server/statusz`).
+//! Serves `/statusz`, which shows the version and uptime, either as text or as a
+//! `config.k8s.io/v1beta1` `Statusz` (apiserver's `server/statusz`).
 
 use std::time::Instant;
 
@@ -7,9 +7,9 @@ use fp_object::status::{Reason, Status};
 use fp_object::{Value, json};
 use http::Response;
 
-use crate::answer;
 use crate::body::Body;
-use crate::negotiate::{JSON, StatuszForm};
+use crate::negotiate::{JSON, StatuszFormat};
+use crate::response;
 
 const NAME: &str = "ferroplane";
 
@@ -21,7 +21,7 @@ pub struct Statusz {
 }
 
 impl Statusz {
-    /// Of the document that `/version` answers.
+    /// `version` is the body of `/version`.
     pub fn new(version: &Value, started: String) -> Self {
         let text = |key: &str| version[key].as_str().unwrap_or("").to_owned();
         let emulation_version = format!("{}.{}", text("emulationMajor"), text("emulationMinor"));
@@ -33,16 +33,20 @@ impl Statusz {
         }
     }
 
-    /// `paths` are all that the server has.
-    pub fn answer(&self, form: StatuszForm, paths: &[String]) -> Result<Response<Body>, Status> {
+    /// Builds the response. `paths` lists all paths that the server serves.
+    pub fn respond(
+        &self,
+        format: StatuszFormat,
+        paths: &[String],
+    ) -> Result<Response<Body>, Status> {
         let up_secs = self.since.elapsed().as_secs();
         let paths = first_segments(paths);
-        match form {
-            StatuszForm::Text => Ok(answer::text(200, self.text(up_secs, &paths))),
-            StatuszForm::Structured => {
-                Ok(answer::whole(200, JSON, json::to_vec(&self.structured(up_secs, &paths))))
+        match format {
+            StatuszFormat::Text => Ok(response::text(200, self.text(up_secs, &paths))),
+            StatuszFormat::Structured => {
+                Ok(response::from_bytes(200, JSON, json::to_vec(&self.structured(up_secs, &paths))))
             }
-            StatuszForm::None => Err(Status::new(
+            StatuszFormat::Unsupported => Err(Status::new(
                 406,
                 Reason::NotAcceptable,
                 "only text/plain, or JSON as Statusz of config.k8s.io/v1beta1, is served here",
@@ -53,9 +57,9 @@ impl Statusz {
     fn text(&self, up_secs: u64, paths: &[&str]) -> String {
         let (hours, minutes, secs) = (up_secs / 3600, up_secs / 60 % 60, up_secs % 60);
         format!(
-            "\n{NAME} statusz\nFor people: nothing here keeps its form.\n\n\
-             Started: {}\nUp: {hours} hr {minutes:02} min {secs:02} sec\n\
-             Binary version: {}\nEmulation version: {}\nPaths: {}\n",
+            "\n{NAME} statusz\nThis page is for humans. Its format may change.\n\nStarted: \
+             {}\nUp: {hours} hr {minutes:02} min {secs:02} sec\nBinary version: {}\nEmulation \
+             version: {}\nPaths: {}\n",
             self.started,
             self.binary_version,
             self.emulation_version,
@@ -70,7 +74,7 @@ impl Statusz {
             "metadata": {"name": NAME},
             "startTime": self.started,
             "uptimeSeconds": up_secs,
-            // The field is required; no Go runs here.
+            // The field is required, but this server is not written in Go.
             "goVersion": "",
             "binaryVersion": self.binary_version,
             "emulationVersion": self.emulation_version,
@@ -79,7 +83,7 @@ impl Statusz {
     }
 }
 
-/// The first segments of paths that help to debug, each once.
+/// Returns the distinct first segments of the paths that are useful for debugging.
 fn first_segments(paths: &[String]) -> Vec<&str> {
     let first = |path: &'_ String| path[1..].find('/').map_or(path.len(), |end| end + 1);
     let mut all: Vec<&str> = paths.iter().map(|path| &path[..first(path)]).collect();
@@ -98,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forms() {
+    fn renders_text_and_json() {
         let version = serde_json::json!({
             "gitVersion": "v1.36.0+x", "emulationMajor": "1", "emulationMinor": "36",
         });
@@ -109,7 +113,7 @@ mod tests {
         expect![[r#"
 
             ferroplane statusz
-            For people: nothing here keeps its form.
+            This page is for humans. Its format may change.
 
             Started: 2026-01-02T03:04:05Z
             Up: 1 hr 01 min 05 sec

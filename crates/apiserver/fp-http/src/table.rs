@@ -1,4 +1,4 @@
-//! `as=Table`: rows of cells for humans. The table itself is fp-schema's.
+//! Helpers for `as=Table` responses. `fp-schema` builds the tables.
 
 use fp_object::Value;
 use fp_object::meta::Meta;
@@ -6,14 +6,14 @@ use fp_object::status::Status;
 pub use fp_schema::table::{Include, Options};
 use fp_schema::table::{Now, Printer};
 use fp_verbs::read::list::ListMeta;
-use fp_verbs::request::{Query, first};
-use fp_verbs::view::View;
+use fp_verbs::request::{Query, query_param};
+use fp_verbs::view::ObjectView;
 
 use crate::encode;
 
-/// The query's `includeObject`; metadata when it has none.
-pub fn include(query: &Query) -> Result<Include, Status> {
-    match first(query, "includeObject").unwrap_or("") {
+/// Parses the `includeObject` parameter, which defaults to `Metadata`.
+pub fn parse_include(query: &Query) -> Result<Include, Status> {
+    match query_param(query, "includeObject").unwrap_or("") {
         "" | "Metadata" => Ok(Include::Metadata),
         "None" => Ok(Include::None),
         "Object" => Ok(Include::Object),
@@ -21,8 +21,8 @@ pub fn include(query: &Query) -> Result<Include, Status> {
     }
 }
 
-/// A table of one object, with its resourceVersion as the table's own.
-pub fn of_one(view: &View, options: Options) -> Value {
+/// Builds a table for a single object. The table gets the object's resourceVersion.
+pub fn for_object(view: &ObjectView, options: Options) -> Value {
     let version = view.info.version(&view.version).unwrap_or_else(|| view.info.storage_version());
     let object = encode::view_object(view);
     let resource_version = object.resource_version().to_owned();

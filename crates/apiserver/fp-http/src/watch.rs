@@ -1,6 +1,6 @@
-//! A watch as a stream of frames: JSON lines, or length-prefixed protobuf.
+//! Streams watch events as JSON lines or as length-prefixed protobuf.
 //!
-//! One poll of the connection takes all events that are ready as one frame; nothing queues here.
+//! Each poll sends all available events in a single body frame. This module does not queue events.
 
 use std::sync::{Arc, LazyLock};
 
@@ -10,17 +10,17 @@ use fp_object::status::Status;
 use fp_object::{Object, json, proto};
 use fp_schema::ResourceInfo;
 use fp_verbs::context::Recheck;
-use fp_verbs::response::{WatchAnswer, WatchEvents};
-use fp_verbs::view::{Content, View, WatchEvent};
+use fp_verbs::response::{WatchEvents, WatchResponse};
+use fp_verbs::view::{ObjectBody, ObjectView, WatchEvent};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 use prometheus::{IntCounter, register_int_counter};
 
-use crate::answer;
 use crate::body::Body;
-use crate::drain::Leaving;
+use crate::drain::WatchShutdown;
 use crate::encode;
-use crate::negotiate::{Accepted, Format, JSON, Shape};
+use crate::negotiate::{Format, JSON, NegotiatedMedia, Representation};
+use crate::response;
 use crate::table;
 
 static EVENTS: LazyLock<IntCounter> = LazyLock::new(|| {
@@ -28,51 +28,52 @@ static EVENTS: LazyLock<IntCounter> = LazyLock::new(|| {
         .expect("a valid metric")
 });
 
-struct Watching {
+struct WatchStream {
     events: Box<dyn WatchEvents>,
     encoder: Encoder,
-    leaving: Leaving,
-    over: bool,
+    shutdown: WatchShutdown,
+    is_finished: bool,
     recheck: Option<Box<Recheck>>,
 }
 
-/// Answers with the stream of a watch.
+/// Builds the streaming response for a watch.
 pub fn stream(
-    answer: WatchAnswer,
-    accepted: Accepted,
+    watch: WatchResponse,
+    negotiated: NegotiatedMedia,
     include: table::Include,
-    leaving: Leaving,
+    shutdown: WatchShutdown,
     recheck: Option<Box<Recheck>>,
 ) -> Response<Body> {
     let encoder = Encoder {
-        info: answer.info,
-        version: answer.version,
-        accepted,
+        info: watch.info,
+        version: watch.version,
+        negotiated,
         include,
         columns_sent: false,
     };
-    let state = Watching { events: answer.events, encoder, leaving, over: false, recheck };
+    let state =
+        WatchStream { events: watch.events, encoder, shutdown, is_finished: false, recheck };
     let frames = futures_util::stream::unfold(state, |mut state| async move {
         let frame = state.next().await?;
         Some((Ok(frame), state))
     });
-    let mut response = answer::head(200, JSON, Body::stream(frames));
-    if accepted.format == Format::Protobuf {
+    let mut response = response::from_body(200, JSON, Body::stream(frames));
+    if negotiated.format == Format::Protobuf {
         let value = HeaderValue::from_static("application/vnd.kubernetes.protobuf;stream=watch");
         response.headers_mut().insert(CONTENT_TYPE, value);
     }
     response
 }
 
-impl Watching {
+impl WatchStream {
     async fn next(&mut self) -> Option<Bytes> {
-        if self.over {
+        if self.is_finished {
             return None;
         }
         let events = tokio::select! {
             biased;
             events = self.events.next() => events,
-            () = self.leaving.due() => None,
+            () = self.shutdown.wait() => None,
         };
         if let Some(recheck) = &self.recheck
             && !recheck.is_allowed().await
@@ -82,19 +83,19 @@ impl Watching {
         let events = match events {
             Some(events) => events,
             None => {
-                // The last thing a client learns is how far it has come.
-                self.over = true;
+                // End with a bookmark, so that the client knows where to resume.
+                self.is_finished = true;
                 vec![self.events.bookmark()?]
             }
         };
         EVENTS.inc_by(events.len() as u64);
         let mut out = BytesMut::new();
         for event in &events {
-            match self.encoder.frame(event, &mut out) {
+            match self.encoder.encode_event(event, &mut out) {
                 Ok(()) => {}
                 Err(status) => {
-                    self.over = true;
-                    let _ = self.encoder.frame(&WatchEvent::Error(status), &mut out);
+                    self.is_finished = true;
+                    let _ = self.encoder.encode_event(&WatchEvent::Error(status), &mut out);
                     break;
                 }
             }
@@ -106,14 +107,14 @@ impl Watching {
 struct Encoder {
     info: Arc<ResourceInfo>,
     version: Arc<str>,
-    accepted: Accepted,
+    negotiated: NegotiatedMedia,
     include: table::Include,
-    /// Only the first table of a watch names its columns.
+    /// Only the first table of a watch includes the column definitions.
     columns_sent: bool,
 }
 
 impl Encoder {
-    fn frame(&mut self, event: &WatchEvent, out: &mut BytesMut) -> Result<(), Status> {
+    fn encode_event(&mut self, event: &WatchEvent, out: &mut BytesMut) -> Result<(), Status> {
         let (kind, object) = match event {
             WatchEvent::Added(view) => ("ADDED", self.object(view)?),
             WatchEvent::Modified(view) => ("MODIFIED", self.object(view)?),
@@ -124,7 +125,7 @@ impl Encoder {
             }
             WatchEvent::Error(status) => ("ERROR", self.error(status)?),
         };
-        if self.accepted.format == Format::Protobuf {
+        if self.negotiated.format == Format::Protobuf {
             out.put_slice(&proto::watch_event(kind, &object));
             return Ok(());
         }
@@ -137,20 +138,21 @@ impl Encoder {
         Ok(())
     }
 
-    fn object(&mut self, view: &View) -> Result<Bytes, Status> {
-        if self.accepted.shape != Shape::Table {
-            return encode::object(view, self.accepted);
+    fn object(&mut self, view: &ObjectView) -> Result<Bytes, Status> {
+        if self.negotiated.representation != Representation::Table {
+            return encode::object(view, self.negotiated);
         }
         let options = table::Options {
             include: self.include,
             columns: !self.columns_sent,
-            api_version: self.accepted.meta_version(),
+            api_version: self.negotiated.meta_version(),
         };
         self.columns_sent = true;
-        Ok(json::to_vec(&table::of_one(view, options)).into())
+        Ok(json::to_vec(&table::for_object(view, options)).into())
     }
 
-    /// A bookmark is an object of the watched kind with nothing but a resourceVersion.
+    /// Encodes a bookmark, which is an otherwise empty object of the watched kind with a
+    /// resourceVersion.
     fn bookmark(&mut self, revision: &str, initial_events_end: bool) -> Result<Bytes, Status> {
         let mut metadata = Object::new();
         metadata.insert("resourceVersion".into(), revision.into());
@@ -158,9 +160,9 @@ impl Encoder {
             let annotations = serde_json::json!({"k8s.io/initial-events-end": "true"});
             metadata.insert("annotations".into(), annotations);
         }
-        let partial = self.accepted.shape == Shape::Partial;
+        let partial = self.negotiated.representation == Representation::Partial;
         let (kind, api_version) = if partial {
-            ("PartialObjectMetadata", self.accepted.meta_version().to_owned())
+            ("PartialObjectMetadata", self.negotiated.meta_version().to_owned())
         } else {
             (&*self.info.kind, self.info.api_version(&self.version))
         };
@@ -168,21 +170,23 @@ impl Encoder {
         object.insert("kind".into(), kind.into());
         object.insert("apiVersion".into(), api_version.as_str().into());
         object.insert("metadata".into(), metadata.into());
-        match (self.accepted.format, self.accepted.shape) {
+        match (self.negotiated.format, self.negotiated.representation) {
             (Format::Protobuf, _) => {
                 let message = if partial {
                     &meta::PARTIAL_OBJECT_METADATA
                 } else {
-                    self.info.proto.ok_or_else(|| Status::internal("no protobuf form"))?
+                    self.info.proto.ok_or_else(|| {
+                        Status::internal("the resource cannot be encoded as protobuf")
+                    })?
                 };
                 let raw = proto::encode(message, &object).map_err(Status::internal)?;
                 Ok(proto::wrap(&api_version, kind, &raw).into())
             }
-            (_, Shape::Table) => {
-                let view = View {
+            (_, Representation::Table) => {
+                let view = ObjectView {
                     info: self.info.clone(),
                     version: self.version.clone(),
-                    content: Content::Object(Arc::new(object)),
+                    body: ObjectBody::Object(Arc::new(object)),
                 };
                 self.object(&view)
             }
@@ -192,14 +196,14 @@ impl Encoder {
 
     fn error(&self, status: &Status) -> Result<Bytes, Status> {
         let value = status.to_json();
-        if self.accepted.format == Format::Protobuf
+        if self.negotiated.format == Format::Protobuf
             && let Some(object) = value.as_object()
         {
             let raw = proto::encode(&meta::STATUS, object).map_err(Status::internal)?;
             return Ok(proto::wrap("v1", "Status", &raw).into());
         }
-        let mut json = answer::status_json(&value);
-        // The frame ends the line.
+        let mut json = response::status_json(&value);
+        // Drop the trailing newline, because the enclosing event adds its own.
         json.pop();
         Ok(json.into())
     }

@@ -1,4 +1,4 @@
-//! One change of one object.
+//! The change events that observers and watchers receive.
 
 use std::sync::Arc;
 
@@ -6,12 +6,12 @@ use fp_base::Revision;
 
 use crate::Entry;
 
-/// One change. `old` is the previous entry, which shows filters that an object has left a
-/// selection.
+/// A change to an object. `old` is the previous entry, which lets a filter detect that the object
+/// no longer matches.
 #[derive(Clone, Debug)]
 pub struct Change {
     pub kind: ChangeKind,
-    /// For a delete: the last state, at the revision of the delete.
+    /// The new state. For a delete, this is the last state with the revision of the delete.
     pub entry: Arc<Entry>,
     pub old: Option<Arc<Entry>>,
 }
@@ -28,7 +28,7 @@ impl Change {
         self.entry.revision
     }
 
-    /// What a ring counts for it: the bodies it may keep alive, and its own parts.
+    /// Returns the memory that this change can keep alive while it is in a ring.
     pub(crate) fn bytes(&self) -> usize {
         self.entry.bytes() + self.old.as_ref().map_or(0, |old| old.json.len())
     }

@@ -1,23 +1,23 @@
-//! A watcher's place in a table's changes.
+//! Tracks a watcher's position in a table's changes.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use fp_base::{ClusterScope, Revision};
 
-use crate::subscription::Slot;
-use crate::table::{Behind, Query, State, Table};
+use crate::subscription::WatcherState;
+use crate::table::{LaggedError, Query, State, Table};
 use crate::{Change, Entry};
 
-/// About how large the objects are that a watcher gets at once, so that one whose client does not
-/// read holds little. A step ends where a revision does, and has one object at least.
-pub const STEP_BYTES: usize = 16 << 10;
+/// The target size of a batch of changes. It is small so that a watcher with a stalled client holds
+/// little memory. A batch contains at least one object and never splits a revision.
+pub const WATCH_BATCH_BYTES: usize = 16 << 10;
 
-/// Follows one table's changes in one cluster, or in all. Dropping it ends it.
+/// Reads a table's changes in one cluster or in all clusters. Dropping it unregisters the watcher.
 pub struct Cursor {
     table: Arc<Table>,
     scope: ClusterScope,
-    slot: Arc<Slot>,
+    watcher: Arc<WatcherState>,
     delivered: Revision,
 }
 
@@ -25,72 +25,75 @@ impl Cursor {
     pub(crate) fn new(
         table: Arc<Table>,
         scope: ClusterScope,
-        slot: Arc<Slot>,
+        watcher: Arc<WatcherState>,
         delivered: Revision,
     ) -> Self {
-        Self { table, scope, slot, delivered }
+        Self { table, scope, watcher, delivered }
     }
 
-    /// Every change up to this revision has been returned by [`Cursor::take`].
+    /// Returns the revision up to which [`Cursor::take`] has returned all changes.
     pub fn delivered(&self) -> Revision {
         self.delivered
     }
 
-    /// The changes since the last call, in revision order, see [`STEP_BYTES`]. None: nothing
-    /// is pending, and `delivered` stands at the informer's revision. `Behind`: the ring has lost
-    /// some; they come after `delivered`.
-    pub fn take(&mut self) -> Result<Vec<Change>, Behind> {
+    /// Returns the next batch of changes in revision order (see [`WATCH_BATCH_BYTES`]). If nothing
+    /// is pending, returns an empty batch and advances `delivered` to the informer's revision.
+    ///
+    /// # Errors
+    /// Fails if changes after `delivered` have been evicted from the ring.
+    pub fn take(&mut self) -> Result<Vec<Change>, LaggedError> {
         let state = self.table.state.read();
-        let unseen = Revision(self.slot.unseen.load(Ordering::Relaxed));
-        // The informer's revision moves after its tables: what it covers is in the state already.
-        let known = self.table.known(&state);
-        if unseen == Revision::ZERO {
-            self.delivered = self.delivered.max(known);
+        let first_unseen = Revision(self.watcher.first_unseen.load(Ordering::Relaxed));
+        // The informer advances its revision after updating the tables, so `state` includes every
+        // change up to this revision.
+        let current = self.table.current_revision(&state);
+        if first_unseen == Revision::ZERO {
+            self.delivered = self.delivered.max(current);
             return Ok(Vec::new());
         }
         let floor = state.ring.floor();
-        if unseen <= floor {
-            return Err(Behind { floor });
+        if first_unseen <= floor {
+            return Err(LaggedError { floor });
         }
         let delivered = self.delivered;
-        let wanted = state.ring.from(unseen).filter(|change| {
+        let matching = state.ring.iter_from(first_unseen).filter(|change| {
             let key = &change.entry.key;
             change.revision() > delivered
                 && self.scope.contains(key.cluster.as_str())
-                && self.slot.wants(&key.namespace)
+                && self.watcher.matches_namespace(&key.namespace)
         });
-        let mut wanted = wanted.peekable();
+        let mut matching = matching.peekable();
         let mut changes: Vec<Change> = Vec::new();
         let (mut bytes, mut last) = (0, None);
         while let Some(change) =
-            wanted.next_if(|change| bytes < STEP_BYTES || Some(change.revision()) == last)
+            matching.next_if(|change| bytes < WATCH_BATCH_BYTES || Some(change.revision()) == last)
         {
             bytes += change.entry.bytes();
             last = Some(change.revision());
             changes.push(change.clone());
         }
-        let next = wanted.peek().map_or(Revision::ZERO, |change| change.revision());
-        self.slot.unseen.store(next.0, Ordering::Relaxed);
+        let next = matching.peek().map_or(Revision::ZERO, |change| change.revision());
+        self.watcher.first_unseen.store(next.0, Ordering::Relaxed);
         self.delivered = match changes.last() {
             Some(last) if next != Revision::ZERO => last.revision(),
-            _ => delivered.max(known),
+            _ => delivered.max(current),
         };
         Ok(changes)
     }
 
-    /// Moves `delivered` to the informer's revision when nothing is pending, and returns it.
+    /// Advances `delivered` to the informer's revision if nothing is pending, and returns it.
     pub fn progress(&mut self) -> Revision {
         let state = self.table.state.read();
-        if self.slot.unseen.load(Ordering::Relaxed) == 0 {
-            self.delivered = self.delivered.max(self.table.known(&state));
+        if self.watcher.first_unseen.load(Ordering::Relaxed) == 0 {
+            self.delivered = self.delivered.max(self.table.current_revision(&state));
         }
         self.delivered
     }
 
-    /// Waits until something is pending.
+    /// Waits until a change is pending.
     pub async fn pending(&self) {
-        while self.slot.unseen.load(Ordering::Relaxed) == 0 {
-            self.slot.notify.notified().await;
+        while self.watcher.first_unseen.load(Ordering::Relaxed) == 0 {
+            self.watcher.notify.notified().await;
         }
     }
 }
@@ -99,12 +102,12 @@ impl Drop for Cursor {
     fn drop(&mut self) {
         let mut state = self.table.state.write();
         match &self.scope {
-            ClusterScope::All => drop(state.of_all.remove(&self.slot.id())),
+            ClusterScope::All => drop(state.wildcard_watchers.remove(&self.watcher.id())),
             ClusterScope::One(cluster) => {
-                if let Some(slots) = state.of_cluster.get_mut(cluster) {
-                    slots.remove(&self.slot.id());
-                    if slots.is_empty() {
-                        state.of_cluster.remove(cluster);
+                if let Some(watchers) = state.cluster_watchers.get_mut(cluster) {
+                    watchers.remove(&self.watcher.id());
+                    if watchers.is_empty() {
+                        state.cluster_watchers.remove(cluster);
                     }
                 }
             }
@@ -113,22 +116,22 @@ impl Drop for Cursor {
 }
 
 impl Table {
-    /// Follows the changes after `after`.
+    /// Returns a cursor over the changes after the given revision.
     pub fn watch(
         self: &Arc<Self>,
         scope: &ClusterScope,
         namespace: Option<&str>,
         after: Revision,
-    ) -> Result<Cursor, Behind> {
+    ) -> Result<Cursor, LaggedError> {
         let mut state = self.state.write();
         let floor = state.ring.floor();
         if after < floor {
-            return Err(Behind { floor });
+            return Err(LaggedError { floor });
         }
         Ok(self.cursor(&mut state, scope, namespace, after))
     }
 
-    /// Everything that exists, in key order, and a cursor over the changes from then on.
+    /// Returns the current entries in key order, and a cursor over all later changes.
     pub fn snapshot(
         self: &Arc<Self>,
         scope: &ClusterScope,
@@ -137,7 +140,7 @@ impl Table {
         let mut state = self.state.write();
         let query = Query { scope, namespace, start_after: None, limit: 0, filter: None };
         let entries = state.range(&query).cloned().collect();
-        let revision = self.known(&state);
+        let revision = self.current_revision(&state);
         (entries, self.cursor(&mut state, scope, namespace, revision))
     }
 
@@ -148,23 +151,26 @@ impl Table {
         namespace: Option<&str>,
         after: Revision,
     ) -> Cursor {
-        let slot = Arc::new(Slot::new(namespace));
-        let first = state.ring.from(after.next()).find(|c| {
-            scope.contains(c.entry.key.cluster.as_str()) && slot.wants(&c.entry.key.namespace)
+        let watcher = Arc::new(WatcherState::new(namespace));
+        let first = state.ring.iter_from(after.next()).find(|c| {
+            scope.contains(c.entry.key.cluster.as_str())
+                && watcher.matches_namespace(&c.entry.key.namespace)
         });
         if let Some(first) = first {
-            slot.mark(first.revision());
+            watcher.mark_pending(first.revision());
         }
         match scope {
             ClusterScope::One(cluster) => {
                 state
-                    .of_cluster
+                    .cluster_watchers
                     .entry(cluster.clone())
                     .or_default()
-                    .insert(slot.id(), slot.clone());
+                    .insert(watcher.id(), watcher.clone());
             }
-            ClusterScope::All => drop(state.of_all.insert(slot.id(), slot.clone())),
+            ClusterScope::All => {
+                drop(state.wildcard_watchers.insert(watcher.id(), watcher.clone()))
+            }
         }
-        Cursor::new(self.clone(), scope.clone(), slot, after)
+        Cursor::new(self.clone(), scope.clone(), watcher, after)
     }
 }

@@ -1,4 +1,4 @@
-//! One object in memory.
+//! Cached objects and their keys.
 
 use std::cmp;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ pub struct TableId {
     pub segment: Segment,
 }
 
-/// Where an object lives within its table. `namespace` is empty for cluster-scoped objects.
+/// Identifies an object within its table. `namespace` is empty for cluster-scoped objects.
 ///
-/// Ordered as `cluster/namespace/name` is ordered byte by byte, so that a list from memory and one
-/// from the store's history go through the objects in one order (`a-b/` stands before `a/`).
+/// Keys sort in the byte order of `cluster/namespace/name`, so `a-b/` comes before `a/`. This gives
+/// lists from the informer and lists from the store's history the same order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ObjectKey {
     pub cluster: ClusterName,
@@ -27,7 +27,7 @@ pub struct ObjectKey {
 }
 
 impl std::fmt::Display for ObjectKey {
-    /// As in kcp's logs: `cluster|namespace/name`.
+    /// Formats as `cluster|namespace/name`, like kcp's logs.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let slash = if self.namespace.is_empty() { "" } else { "/" };
         write!(f, "{}|{}{slash}{}", self.cluster, self.namespace, self.name)
@@ -36,8 +36,8 @@ impl std::fmt::Display for ObjectKey {
 
 impl Ord for ObjectKey {
     fn cmp(&self, other: &Self) -> cmp::Ordering {
-        part(self.cluster.as_str(), other.cluster.as_str())
-            .then_with(|| part(&self.namespace, &other.namespace))
+        cmp_component(self.cluster.as_str(), other.cluster.as_str())
+            .then_with(|| cmp_component(&self.namespace, &other.namespace))
             .then_with(|| self.name.cmp(&other.name))
     }
 }
@@ -48,9 +48,8 @@ impl PartialOrd for ObjectKey {
     }
 }
 
-/// Compares two components as if each ended with a slash; the empty one, which no key has, is
-/// first.
-fn part(a: &str, b: &str) -> cmp::Ordering {
+/// Compares two key components as if each ended with a slash. An empty component sorts first.
+fn cmp_component(a: &str, b: &str) -> cmp::Ordering {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     let shared = a.len().min(b.len());
     a[..shared].cmp(&b[..shared]).then_with(|| match (a.get(shared), b.get(shared)) {
@@ -61,19 +60,21 @@ fn part(a: &str, b: &str) -> cmp::Ordering {
     })
 }
 
-/// One object at one revision: the JSON as it is served in the stored version (with
-/// `metadata.resourceVersion` and the `kcp.io/cluster` annotation), and what is asked of it often.
+/// An object at one revision, with frequently used metadata extracted.
+///
+/// The JSON is ready to be served in the storage version. It includes `metadata.resourceVersion`
+/// and the `kcp.io/cluster` annotation.
 #[derive(Debug)]
 pub struct Entry {
     pub key: ObjectKey,
     pub revision: Revision,
-    /// The served bytes, compact JSON.
+    /// The object as compact JSON.
     pub json: Bytes,
     /// Sorted by key.
     pub labels: Box<[(Box<str>, Box<str>)]>,
     pub deleting: bool,
-    /// See [`Entry::is_clean`]; 0 is "not known".
-    clean_under: AtomicU64,
+    /// The content hash recorded for [`Entry::is_clean`], or 0 if there is none.
+    clean_for_hash: AtomicU64,
 }
 
 impl Entry {
@@ -84,50 +85,51 @@ impl Entry {
         labels: Box<[(Box<str>, Box<str>)]>,
         deleting: bool,
     ) -> Self {
-        Self { key, revision, json, labels, deleting, clean_under: AtomicU64::new(0) }
+        Self { key, revision, json, labels, deleting, clean_for_hash: AtomicU64::new(0) }
     }
 
-    /// Whether the bytes were found right as they are (nothing to prune, nothing to default) by
-    /// the resource with this content hash. A memo of readers, so that they need not parse again.
+    /// Returns whether the JSON is known to need no pruning or defaulting under the definition with
+    /// this content hash. Readers cache this fact to avoid parsing the JSON again.
     pub fn is_clean(&self, content_hash: u64) -> bool {
-        content_hash != 0 && self.clean_under.load(Ordering::Relaxed) == content_hash
+        content_hash != 0 && self.clean_for_hash.load(Ordering::Relaxed) == content_hash
     }
 
     pub fn mark_clean(&self, content_hash: u64) {
-        self.clean_under.store(content_hash, Ordering::Relaxed);
+        self.clean_for_hash.store(content_hash, Ordering::Relaxed);
     }
 
-    /// Parses the body. Nothing is kept: callers that need it often keep it themselves.
+    /// Parses the JSON. The result is not cached.
     pub fn object(&self) -> Object {
         let decoded = fp_object::json::decode_stored(&self.json);
-        decoded.expect("the JSON of an entry was checked or made from a parsed object")
+        decoded.expect("an entry always holds valid JSON")
     }
 
-    /// The object's `metadata` alone.
+    /// Parses only the `metadata` field.
     pub fn metadata(&self) -> Object {
         let Some(raw) = fp_object::json::metadata_slice(&self.json) else { return self.object() };
-        let (metadata, _) = fp_object::json::decode_value(raw).expect("it is part of JSON");
+        let (metadata, _) =
+            fp_object::json::decode_value(raw).expect("an entry always holds valid JSON");
         Object::from_iter([("metadata".to_owned(), metadata)])
     }
 
-    /// At least the members at the paths `wanted`: for those who keep some facts of many objects.
-    pub fn pick(&self, wanted: &[&[&str]]) -> Object {
-        fp_object::json::pick(&self.json, wanted).unwrap_or_else(|| self.object())
+    /// Returns an object that contains at least the fields at `paths`. This is cheaper than a full
+    /// parse.
+    pub fn pick(&self, paths: &[&[&str]]) -> Object {
+        fp_object::json::pick(&self.json, paths).unwrap_or_else(|| self.object())
     }
 
-    /// What the entry takes, its own parts included.
+    /// Returns the approximate memory usage, including overhead.
     pub fn bytes(&self) -> usize {
-        const PARTS: usize = 256;
-        PARTS + self.json.len()
+        const OVERHEAD_BYTES: usize = 256;
+        OVERHEAD_BYTES + self.json.len()
     }
 
-    /// Whether the served bytes hold this text: far cheaper than to parse them, for those who look
-    /// for few among many.
-    pub fn mentions(&self, text: &str) -> bool {
+    /// Returns whether the JSON contains `text`. Useful as a cheap filter before parsing.
+    pub fn json_contains(&self, text: &str) -> bool {
         memchr::memmem::find(&self.json, text.as_bytes()).is_some()
     }
 
-    /// The value of a label.
+    /// Returns the value of a label.
     pub fn label(&self, key: &str) -> Option<&str> {
         self.labels.binary_search_by(|(k, _)| (**k).cmp(key)).ok().map(|i| &*self.labels[i].1)
     }

@@ -1,4 +1,4 @@
-//! [`Informer`]: all tables, one revision.
+//! The [`Informer`], which keeps all tables at a common revision.
 
 use std::collections::{BTreeMap, HashMap};
 use std::num::NonZero;
@@ -11,55 +11,57 @@ use fp_object::json::STACK_BYTES;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-use crate::subscription::Slot;
+use crate::notifier::{Notifier, Observer};
+use crate::subscription::WatcherState;
 use crate::table::{Query, Table};
-use crate::telling::{Observer, Telling};
 use crate::{Change, ChangeKind, Entry, ObjectKey, TableId};
 
-/// What all rings together may hold, in bytes. It bounds how much memory superseded states take;
-/// a watcher that falls behind it reads the store's log instead.
+/// The maximum combined size of all rings. This bounds the memory used by old object versions. A
+/// watcher that falls further behind reads the store's log instead.
 pub const RING_BYTES_MAX: usize = 16 << 20;
-/// When no more bytes of changes come between two calls of [`Informer::trim`], it frees memory.
+/// [`Informer::trim`] only frees memory if at most this many bytes of changes have arrived since
+/// its last call.
 const QUIET_BYTES: usize = 256 << 10;
-/// Fewer changes of a load are not worth a thread.
+/// The minimum number of changes that justifies an extra thread during a load.
 const CHANGES_PER_THREAD_MIN: usize = 1000;
 
-/// One change as the feeder hands it in.
+/// An input to [`Informer::apply`].
 pub struct Event {
     pub table: Arc<Table>,
-    /// For a delete: the last state, at the revision of the delete.
+    /// The new state. For a delete, this is the last state with the revision of the delete.
     pub entry: Arc<Entry>,
     pub deleted: bool,
 }
 
-/// The one copy of the store in memory.
+/// The in-memory copy of the store.
 pub struct Informer {
     tables: RwLock<Tables>,
     observers: RwLock<Vec<(Option<TableId>, Observer)>>,
-    /// With the number that [`Informer::unfollow`] knows them by.
+    /// Each follower with its id for [`Informer::unfollow`].
     followers: RwLock<Vec<(u64, Observer)>>,
-    telling: Telling,
-    /// Held while changes are made: there is one feeder at a time.
-    feed: Mutex<Feed>,
+    notifier: Notifier,
+    /// Serializes all changes to the tables.
+    feed: Mutex<FeedState>,
     revision: Arc<AtomicI64>,
-    moved: watch::Sender<Revision>,
+    revision_tx: watch::Sender<Revision>,
     ring_bytes_max: usize,
 }
 
 #[derive(Default)]
-struct Feed {
+struct FeedState {
     ring_bytes: usize,
-    /// What the rings got since the last trim.
+    /// The number of bytes added to the rings since the last trim.
     new_bytes: usize,
     /// The revision at the last trim.
     trimmed_at: Revision,
-    n_followed: u64,
+    last_follower_id: u64,
 }
 
 struct Tables {
-    /// A resource that several exports bring has a table for each.
+    /// A resource provided by several APIExports has one table per export.
     by_resource: HashMap<Gr, Vec<Arc<Table>>>,
-    /// The revision of the last load. Tables made later have been empty since then.
+    /// The revision of the last load. A table that is created later has been empty since this
+    /// revision.
     loaded: Revision,
 }
 
@@ -74,44 +76,46 @@ impl Informer {
         Self::with_ring(RING_BYTES_MAX)
     }
 
-    /// An informer whose rings together hold at most `ring_bytes_max`.
+    /// Creates an informer whose rings hold at most `ring_bytes_max` bytes in total.
     pub fn with_ring(ring_bytes_max: usize) -> Self {
         Self {
             tables: RwLock::new(Tables { by_resource: HashMap::new(), loaded: Revision::ZERO }),
             observers: RwLock::default(),
             followers: RwLock::default(),
-            telling: Telling::default(),
+            notifier: Notifier::default(),
             feed: Mutex::default(),
             revision: Arc::default(),
-            moved: watch::Sender::new(Revision::ZERO),
+            revision_tx: watch::Sender::new(Revision::ZERO),
             ring_bytes_max,
         }
     }
 
-    /// Everything up to this revision is in memory.
+    /// Returns the revision up to which all changes have been applied.
     pub fn revision(&self) -> Revision {
         Revision(self.revision.load(Ordering::Acquire))
     }
 
-    /// Waits until memory has reached `revision`. After `timeout` the error says where it stands.
+    /// Waits until the informer has reached `revision`. On timeout, returns the current revision as
+    /// the error.
     pub async fn wait_for(&self, revision: Revision, timeout: Duration) -> Result<(), Revision> {
         if self.revision() >= revision {
             return Ok(());
         }
-        let mut moved = self.moved.subscribe();
-        let reached = moved.wait_for(|now| *now >= revision);
+        let mut revision_rx = self.revision_tx.subscribe();
+        let reached = revision_rx.wait_for(|now| *now >= revision);
         match tokio::time::timeout(timeout, reached).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(self.revision()),
         }
     }
 
-    /// The table, made when it is asked for the first time.
+    /// Returns a table, creating it on first use.
     pub fn table(&self, id: &TableId) -> Arc<Table> {
         if let Some(table) = self.tables.read().find(id) {
             return table.clone();
         }
-        // Observers and followers come here too, while the feed is locked.
+        // Do not take the feed lock here, because observers and followers call this while it is
+        // held.
         let mut tables = self.tables.write();
         if let Some(table) = tables.find(id) {
             return table.clone();
@@ -121,20 +125,20 @@ impl Informer {
         table
     }
 
-    /// The tables of one resource: one for each of its segments that has been asked for.
+    /// Returns the existing tables of a resource, one per segment.
     pub fn tables_of(&self, gr: &Gr) -> Vec<Arc<Table>> {
         self.tables.read().by_resource.get(gr).cloned().unwrap_or_default()
     }
 
-    /// The entries of all tables of a resource in key order, and the revision at which they are
-    /// its state. Equal keys can stand in two tables.
+    /// Returns the entries of all of a resource's tables in key order, along with the revision of
+    /// that snapshot. The same key can appear in several tables.
     pub fn list_all(
         &self,
         gr: &Gr,
         namespace: Option<&str>,
         start_after: Option<&ObjectKey>,
     ) -> (Vec<Arc<Entry>>, Revision) {
-        // While the feed is held nothing changes: the tables are of one revision.
+        // Hold the feed lock, so that all tables are read at the same revision.
         let feed = self.feed.lock();
         let query =
             Query { scope: &ClusterScope::All, namespace, start_after, limit: 0, filter: None };
@@ -146,20 +150,22 @@ impl Informer {
         (entries, revision)
     }
 
-    /// Every table there is, in no order.
+    /// Returns all tables in arbitrary order.
     pub fn tables(&self) -> Vec<Arc<Table>> {
         self.tables.read().by_resource.values().flatten().cloned().collect()
     }
 
-    /// Calls `observer` for what exists (as added) and from then on for every change of the table,
-    /// or of all tables.
+    /// Registers an observer for one table, or for all tables if `table` is `None`. It receives
+    /// existing objects as additions, followed by all future changes.
     pub fn observe(&self, table: Option<TableId>, observer: Observer) {
         let _feed = self.feed.lock();
-        for known in self.tables().iter().filter(|t| table.as_ref().is_none_or(|id| id == t.id())) {
-            let entries: Vec<_> = known.state.read().entries.values().cloned().collect();
+        for existing in
+            self.tables().iter().filter(|t| table.as_ref().is_none_or(|id| id == t.id()))
+        {
+            let entries: Vec<_> = existing.state.read().entries.values().cloned().collect();
             for entry in entries {
                 let change = Change { kind: ChangeKind::Added, entry, old: None };
-                self.telling.tell(&observer, known.id(), &change);
+                self.notifier.notify(&observer, existing.id(), &change);
             }
         }
         self.observers.write().push((table, observer));
@@ -170,14 +176,15 @@ impl Informer {
     /// [`Informer::unfollow`].
     pub fn follow(&self, follower: Observer) -> u64 {
         let mut feed = self.feed.lock();
-        feed.n_followed += 1;
-        let number = feed.n_followed;
-        self.followers.write().push((number, follower));
-        number
+        feed.last_follower_id += 1;
+        let id = feed.last_follower_id;
+        self.followers.write().push((id, follower));
+        id
     }
 
-    /// Calls `visitor` for up to `n` entries that follow a key of the table (as added), and returns
-    /// the last one's key. Changes wait meanwhile, so a follower learns of newer states afterwards.
+    /// Passes up to `n` entries after the key `after` to `visitor` as additions, and returns the
+    /// last key. Changes are blocked during the call, so followers only see newer versions
+    /// afterwards.
     pub fn visit(
         &self,
         table: &Table,
@@ -196,104 +203,104 @@ impl Informer {
         last
     }
 
-    /// Ends what [`Informer::follow`] began: the follower is not called again, and is dropped.
-    pub fn unfollow(&self, number: u64) {
+    /// Removes a follower. It is dropped and never called again.
+    pub fn unfollow(&self, id: u64) {
         let _feed = self.feed.lock();
-        self.followers.write().retain(|(own, follower)| {
-            let stays = *own != number;
-            if !stays {
-                self.telling.forget(follower);
+        self.followers.write().retain(|(follower_id, follower)| {
+            let keep = *follower_id != id;
+            if !keep {
+                self.notifier.cancel_retries(follower);
             }
-            stays
+            keep
         });
     }
 
-    /// Tells observers again of what they have missed because they panicked, for as long as it is
-    /// polled.
-    pub async fn tell_again(&self) {
+    /// Retries notifications that caused an observer to panic. Never returns.
+    pub async fn retry_notifications(&self) {
         loop {
-            self.telling.due().await;
+            self.notifier.wait_until_due().await;
             let _feed = self.feed.lock();
-            self.telling.tell_again();
+            self.notifier.run_due_retries();
         }
     }
 
-    /// How often an observer has panicked.
+    /// Returns the number of observer panics so far.
     pub fn n_panics(&self) -> u64 {
-        self.telling.n_panics()
+        self.notifier.n_panics()
     }
 
-    /// Makes changes, which are in revision order, and moves the revision to `progress`. What is
-    /// not after the informer's revision was made before and is passed over. Readers of one table
-    /// see all of them or none.
+    /// Applies events, which must be in revision order, and advances the revision to `progress`.
+    /// Skips events that have already been applied. Each table is updated atomically.
     pub fn apply(&self, events: Vec<Event>, progress: Revision) {
         let mut feed = self.feed.lock();
-        let changes = self.resolve(events);
+        let changes = self.prepare_changes(events);
         let followers = self.followers.read().clone();
         let followed = if followers.is_empty() { Vec::new() } else { changes.clone() };
-        let mut woken = Vec::new();
-        for (table, changes) in by_table(changes) {
+        let mut to_wake = Vec::new();
+        for (table, changes) in group_by_table(changes) {
             let mut state = table.state.write();
             for change in changes {
-                let n_bytes = state.apply(change, &mut woken);
+                let n_bytes = state.apply(change, &mut to_wake);
                 feed.ring_bytes += n_bytes;
                 feed.new_bytes += n_bytes;
             }
         }
-        self.advance(progress, &woken);
-        self.tell_all(&followers, &followed);
+        self.advance(progress, &to_wake);
+        self.notify_followers(&followers, &followed);
         if feed.ring_bytes > self.ring_bytes_max {
             self.evict(&mut feed, self.ring_bytes_max - self.ring_bytes_max / 8);
         }
     }
 
-    /// In quiet times, forgets the changes that were there at the last call: a few of them could
-    /// keep much memory from going back to the system. Its feeder calls this regularly.
+    /// If there has been little activity, evicts the changes that predate the previous call. Even a
+    /// few old changes can keep the allocator from returning a lot of memory to the system. The
+    /// pump calls this periodically.
     pub fn trim(&self) {
         let mut feed = self.feed.lock();
         let last = std::mem::replace(&mut feed.trimmed_at, self.revision());
         if std::mem::take(&mut feed.new_bytes) <= QUIET_BYTES {
             for table in self.tables() {
-                feed.ring_bytes -= table.state.write().ring.forget(last);
+                feed.ring_bytes -= table.state.write().ring.evict_through(last);
             }
         }
     }
 
-    /// Puts `entries`, the whole store at revision `at`, in place of what there is. Observers see
-    /// the differences, in no order between tables. Changes between are lost to cursors.
+    /// Replaces the contents with `entries`, a snapshot of the whole store at revision `at`.
+    /// Observers receive the differences, with tables in arbitrary order. Existing cursors fall
+    /// behind.
     pub fn load(&self, entries: Vec<(Arc<Table>, Arc<Entry>)>, at: Revision) {
         let mut feed = self.feed.lock();
         self.tables.write().loaded = at;
         feed.ring_bytes = 0;
-        let mut loaded = by_key(&entries);
+        let mut loaded = group_by_table_and_key(&entries);
         drop(entries);
-        let mut woken = Vec::new();
+        let mut to_wake = Vec::new();
         let mut followed = Vec::new();
         let is_followed = !self.followers.read().is_empty();
         for table in self.tables() {
             let new = loaded.remove(table.id()).unwrap_or_default();
-            let changes = difference(&table.state.read().entries, &new, at);
-            self.tell_loaded(table.id(), &changes);
+            let changes = diff_entries(&table.state.read().entries, &new, at);
+            self.notify_loaded(table.id(), &changes);
             if is_followed {
                 followed.extend(changes.into_iter().map(|change| (table.clone(), change)));
             }
-            table.state.write().replace(new, at, &mut woken);
+            table.state.write().replace(new, at, &mut to_wake);
         }
-        self.advance(at, &woken);
-        self.tell_all(&self.followers.read(), &followed);
+        self.advance(at, &to_wake);
+        self.notify_followers(&self.followers.read(), &followed);
     }
 
-    /// Finds what was there before each event, and tells the observers.
-    fn resolve(&self, events: Vec<Event>) -> Vec<(Arc<Table>, Change)> {
+    /// Turns events into changes by looking up the previous entries, and notifies the observers.
+    fn prepare_changes(&self, events: Vec<Event>) -> Vec<(Arc<Table>, Change)> {
         let observers = self.observers.read();
         let many = events.len() > 1;
-        // What earlier events of this batch have made of a key.
+        // The state of each key after the earlier events in this batch.
         let mut batch: HashMap<(*const Table, ObjectKey), Option<Arc<Entry>>> = HashMap::new();
         let mut changes = Vec::with_capacity(events.len());
-        // After a feeder's reconnect events may come again.
-        let known = self.revision();
+        // Events may be repeated after the pump reconnects.
+        let applied = self.revision();
         for Event { table, entry, deleted } in
-            events.into_iter().filter(|e| e.entry.revision > known)
+            events.into_iter().filter(|e| e.entry.revision > applied)
         {
             let old = if many {
                 let key = (Arc::as_ptr(&table), entry.key.clone());
@@ -309,69 +316,80 @@ impl Informer {
                 (false, Some(_)) => ChangeKind::Modified,
             };
             let change = Change { kind, entry, old };
-            self.tell(&observers, table.id(), &change);
+            self.notify_observers(&observers, table.id(), &change);
             changes.push((table, change));
         }
         changes
     }
 
-    /// Tells the observers what a load changes in a table, on all cores: most of them parse
-    /// objects.
-    fn tell_loaded(&self, table: &TableId, changes: &[Change]) {
+    /// Notifies the observers of the changes that a load makes to a table. Uses all cores, because
+    /// most observers parse the objects.
+    fn notify_loaded(&self, table: &TableId, changes: &[Change]) {
         let observers = &*self.observers.read();
         let n_threads = std::thread::available_parallelism().map_or(1, NonZero::get);
-        let share = changes.len().div_ceil(n_threads).max(CHANGES_PER_THREAD_MIN);
+        let chunk_len = changes.len().div_ceil(n_threads).max(CHANGES_PER_THREAD_MIN);
         std::thread::scope(|scope| {
-            let mut shares = changes.chunks(share);
-            let own = shares.next().unwrap_or_default();
-            for share in shares {
-                let tell_share =
-                    || share.iter().for_each(|change| self.tell(observers, table, change));
+            let mut chunks = changes.chunks(chunk_len);
+            let first_chunk = chunks.next().unwrap_or_default();
+            for chunk in chunks {
+                let notify_chunk = || {
+                    chunk.iter().for_each(|change| self.notify_observers(observers, table, change))
+                };
                 let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-                if thread.spawn_scoped(scope, tell_share).is_err() {
-                    tell_share();
+                if thread.spawn_scoped(scope, notify_chunk).is_err() {
+                    notify_chunk();
                 }
             }
-            own.iter().for_each(|change| self.tell(observers, table, change));
+            first_chunk.iter().for_each(|change| self.notify_observers(observers, table, change));
         });
     }
 
-    fn tell(&self, observers: &[(Option<TableId>, Observer)], table: &TableId, change: &Change) {
-        let of_table = |own: &Option<TableId>| own.as_ref().is_none_or(|id| id == table);
-        for (_, observer) in observers.iter().filter(|(own, _)| of_table(own)) {
-            self.telling.tell(observer, table, change);
+    fn notify_observers(
+        &self,
+        observers: &[(Option<TableId>, Observer)],
+        table: &TableId,
+        change: &Change,
+    ) {
+        let matches_table = |filter: &Option<TableId>| filter.as_ref().is_none_or(|id| id == table);
+        for (_, observer) in observers.iter().filter(|(filter, _)| matches_table(filter)) {
+            self.notifier.notify(observer, table, change);
         }
     }
 
-    fn tell_all(&self, followers: &[(u64, Observer)], changes: &[(Arc<Table>, Change)]) {
+    fn notify_followers(&self, followers: &[(u64, Observer)], changes: &[(Arc<Table>, Change)]) {
         for (_, follower) in followers {
-            let tell = |(table, change): &(Arc<Table>, Change)| {
-                self.telling.tell(follower, table.id(), change);
+            let notify = |(table, change): &(Arc<Table>, Change)| {
+                self.notifier.notify(follower, table.id(), change);
             };
-            changes.iter().for_each(tell);
+            changes.iter().for_each(notify);
         }
     }
 
-    fn advance(&self, to: Revision, woken: &[Arc<Slot>]) {
+    fn advance(&self, to: Revision, to_wake: &[Arc<WatcherState>]) {
         if to > self.revision() {
             self.revision.store(to.0, Ordering::Release);
-            self.moved.send_replace(to);
+            self.revision_tx.send_replace(to);
         }
-        for slot in woken {
-            slot.wake();
+        for watcher in to_wake {
+            watcher.wake();
         }
     }
 
-    /// Shortens the longest rings until all hold `goal` bytes: a busy table cannot push out the
-    /// changes of the quiet ones.
-    fn evict(&self, feed: &mut Feed, goal: usize) {
+    /// Evicts from the largest rings until the total is at most `goal` bytes. This keeps a busy
+    /// table from evicting the changes of quiet tables.
+    fn evict(&self, feed: &mut FeedState, goal: usize) {
         let ring_bytes = |table: &Table| table.state.read().ring.bytes();
         let mut tables: Vec<_> = self.tables().into_iter().map(|t| (ring_bytes(&t), t)).collect();
         tables.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         while feed.ring_bytes > goal {
-            // The first `n` tables are cut down to the size of the next one, or to the goal.
+            // Shrink the `n` largest rings to the size of the next largest, or until the goal is
+            // met.
             let first = tables[0].0;
-            assert!(first > 0, "rings are empty and hold {} bytes", feed.ring_bytes);
+            assert!(
+                first > 0,
+                "all rings are empty, but their recorded size is {} bytes",
+                feed.ring_bytes
+            );
             let n = tables.iter().take_while(|(bytes, _)| *bytes == first).count();
             let next = tables.get(n).map_or(0, |(bytes, _)| *bytes);
             let excess = (feed.ring_bytes - goal).div_ceil(n);
@@ -395,8 +413,8 @@ impl Default for Informer {
 
 type Entries = BTreeMap<ObjectKey, Arc<Entry>>;
 
-/// Entries by table and key. Those of one table mostly come together, in key order.
-fn by_key(entries: &[(Arc<Table>, Arc<Entry>)]) -> HashMap<TableId, Entries> {
+/// Groups entries by table and key. Optimized for input that is mostly grouped and sorted already.
+fn group_by_table_and_key(entries: &[(Arc<Table>, Arc<Entry>)]) -> HashMap<TableId, Entries> {
     let mut tables: HashMap<TableId, Entries> = HashMap::new();
     for run in entries.chunk_by(|(a, _), (b, _)| Arc::ptr_eq(a, b)) {
         let map = tables.entry(run[0].0.id().clone()).or_default();
@@ -405,14 +423,14 @@ fn by_key(entries: &[(Arc<Table>, Arc<Entry>)]) -> HashMap<TableId, Entries> {
     tables
 }
 
-/// What changes a table's entries from `old` to `new`, which is its state at revision `at`.
-fn difference(old: &Entries, new: &Entries, at: Revision) -> Vec<Change> {
-    let gone = old.values().filter(|entry| !new.contains_key(&entry.key)).map(|entry| {
+/// Returns the changes that turn `old` into `new`, which is the table's state at revision `at`.
+fn diff_entries(old: &Entries, new: &Entries, at: Revision) -> Vec<Change> {
+    let deleted = old.values().filter(|entry| !new.contains_key(&entry.key)).map(|entry| {
         let Entry { key, json, labels, deleting, .. } = &**entry;
-        let gone = Entry::new(key.clone(), at, json.clone(), labels.clone(), *deleting);
-        Change { kind: ChangeKind::Deleted, entry: Arc::new(gone), old: Some(entry.clone()) }
+        let deleted = Entry::new(key.clone(), at, json.clone(), labels.clone(), *deleting);
+        Change { kind: ChangeKind::Deleted, entry: Arc::new(deleted), old: Some(entry.clone()) }
     });
-    let there = new.values().filter_map(|entry| {
+    let upserted = new.values().filter_map(|entry| {
         let before = old.get(&entry.key);
         let kind = match before {
             Some(before) if before.revision == entry.revision => return None,
@@ -421,14 +439,14 @@ fn difference(old: &Entries, new: &Entries, at: Revision) -> Vec<Change> {
         };
         Some(Change { kind, entry: entry.clone(), old: before.cloned() })
     });
-    gone.chain(there).collect()
+    deleted.chain(upserted).collect()
 }
 
-/// Groups changes, keeping the order within each table.
-fn by_table(changes: Vec<(Arc<Table>, Change)>) -> Vec<(Arc<Table>, Vec<Change>)> {
+/// Groups changes by table, preserving their order within each table.
+fn group_by_table(changes: Vec<(Arc<Table>, Change)>) -> Vec<(Arc<Table>, Vec<Change>)> {
     let mut groups: Vec<(Arc<Table>, Vec<Change>)> = Vec::new();
     for (table, change) in changes {
-        match groups.iter_mut().find(|(known, _)| Arc::ptr_eq(known, &table)) {
+        match groups.iter_mut().find(|(existing, _)| Arc::ptr_eq(existing, &table)) {
             Some((_, group)) => group.push(change),
             None => groups.push((table, vec![change])),
         }

@@ -1,23 +1,28 @@
-//! One in-memory copy of the store, over all clusters: tables, a bounded event ring, cursors, and
-//! observers that keep derived indexes in step.
+//! An in-memory copy of the store across all clusters.
 //!
-//! Invariants: entries change in revision order; an observer has seen a change before any reader
-//! can; nothing queues without bound (a cursor that falls behind is told so); nothing is spawned,
-//! registered or metered per cluster.
-//! Deliberately absent: storage keys, who feeds it, who reads it.
+//! Each resource has a table of objects and a bounded ring of recent changes. Watchers read the
+//! ring through cursors, and observers keep derived indexes up to date.
+//!
+//! Invariants:
+//! - Changes are applied in revision order.
+//! - Observers see a change before any reader does.
+//! - No queue is unbounded. A cursor that falls behind gets an error instead.
+//! - There are no per-cluster tasks, registrations or metrics.
+//!
+//! This crate is independent of storage keys and of the code that feeds or reads it.
 
 pub mod change;
 pub mod cursor;
 pub mod entry;
 pub mod informer;
+mod notifier;
 mod ring;
 mod subscription;
 pub mod table;
-mod telling;
 
 pub use change::{Change, ChangeKind};
-pub use cursor::{Cursor, STEP_BYTES};
+pub use cursor::{Cursor, WATCH_BATCH_BYTES};
 pub use entry::{Entry, ObjectKey, TableId};
 pub use informer::{Event, Informer};
-pub use table::{Behind, Listed, Query, Table};
-pub use telling::Observer;
+pub use notifier::Observer;
+pub use table::{LaggedError, ListResult, Query, Table};

@@ -33,7 +33,7 @@ impl Ring {
         self.changes.push_back(change);
     }
 
-    /// Forgets the oldest change. Returns the bytes it counted for.
+    /// Evicts the oldest change and returns its size.
     pub fn pop(&mut self) -> usize {
         let Some(change) = self.changes.pop_front() else { return 0 };
         let bytes = change.bytes();
@@ -45,8 +45,8 @@ impl Ring {
         bytes
     }
 
-    /// Forgets the changes up to a revision. Returns the bytes they counted for.
-    pub fn forget(&mut self, last: Revision) -> usize {
+    /// Evicts all changes up to and including `last`, and returns their total size.
+    pub fn evict_through(&mut self, last: Revision) -> usize {
         let mut n_bytes = 0;
         while self.changes.front().is_some_and(|change| change.revision() <= last) {
             n_bytes += self.pop();
@@ -54,9 +54,9 @@ impl Ring {
         n_bytes
     }
 
-    /// The changes from revision `from` on, inclusive.
-    pub fn from(&self, from: Revision) -> impl Iterator<Item = &Change> {
-        let at = self.changes.partition_point(|change| change.revision() < from);
-        self.changes.range(at..)
+    /// Iterates over the changes at or after revision `from`.
+    pub fn iter_from(&self, from: Revision) -> impl Iterator<Item = &Change> {
+        let index = self.changes.partition_point(|change| change.revision() < from);
+        self.changes.range(index..)
     }
 }

@@ -6,41 +6,45 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use fp_base::Revision;
 use tokio::sync::Notify;
 
-/// What the feeder knows of a watcher. It is touched only for changes that the watcher wants.
-pub(crate) struct Slot {
+/// The state that a cursor shares with its table. The table only updates it for changes that match
+/// the watch.
+pub(crate) struct WatcherState {
     pub(crate) namespace: Option<Box<str>>,
-    /// The first revision the watcher has not seen; 0: it has seen all. Set under the table's
-    /// write lock, cleared by the watcher under its read lock.
-    pub(crate) unseen: AtomicI64,
+    /// The first revision that the watcher has not seen, or 0 if it is up to date. Set under the
+    /// table's write lock and cleared by the watcher under the read lock.
+    pub(crate) first_unseen: AtomicI64,
     pub(crate) notify: Notify,
 }
 
-impl Slot {
+impl WatcherState {
     pub fn new(namespace: Option<&str>) -> Self {
         Self {
             namespace: namespace.map(Into::into),
-            unseen: AtomicI64::new(0),
+            first_unseen: AtomicI64::new(0),
             notify: Notify::new(),
         }
     }
 
-    /// Differs from that of every other slot.
+    /// Returns an id that is unique among live watchers.
     pub fn id(self: &Arc<Self>) -> usize {
         Arc::as_ptr(self).addr()
     }
 
-    pub fn wants(&self, namespace: &str) -> bool {
-        self.namespace.as_deref().is_none_or(|own| own == namespace)
+    pub fn matches_namespace(&self, namespace: &str) -> bool {
+        self.namespace.as_deref().is_none_or(|watched| watched == namespace)
     }
 
-    /// Notes a change. True: it is the first one not seen, the watcher is to be woken.
-    pub fn mark(&self, revision: Revision) -> bool {
-        self.unseen.compare_exchange(0, revision.0, Ordering::Relaxed, Ordering::Relaxed).is_ok()
+    /// Records a change. Returns true if it is the first pending change, in which case the watcher
+    /// must be woken.
+    pub fn mark_pending(&self, revision: Revision) -> bool {
+        self.first_unseen
+            .compare_exchange(0, revision.0, Ordering::Relaxed, Ordering::Relaxed)
+            .is_ok()
     }
 
-    /// Changes up to `revision` are lost to the watcher.
+    /// Records that the changes up to `revision` are no longer available.
     pub fn mark_lost(&self, revision: Revision) {
-        self.unseen.store(revision.0, Ordering::Relaxed);
+        self.first_unseen.store(revision.0, Ordering::Relaxed);
     }
 
     pub fn wake(&self) {

@@ -1,4 +1,5 @@
-//! One resource's objects over all clusters, its recent changes, and who waits for more.
+//! A table holds one resource's objects across all clusters, along with its recent changes and its
+//! watchers.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Bound;
@@ -9,38 +10,39 @@ use fp_base::{ClusterName, ClusterScope, Revision};
 use parking_lot::RwLock;
 
 use crate::ring::Ring;
-use crate::subscription::Slot;
+use crate::subscription::WatcherState;
 use crate::{Change, ChangeKind, Entry, ObjectKey, TableId};
 
-/// What a list asks for. A limit of 0 is none.
+/// The parameters of a list. A limit of 0 means unlimited.
 #[derive(Clone, Copy)]
 pub struct Query<'a> {
     pub scope: &'a ClusterScope,
-    /// `None`: all namespaces, or a cluster-scoped resource.
+    /// `None` for all namespaces or for a cluster-scoped resource.
     pub namespace: Option<&'a str>,
     pub start_after: Option<&'a ObjectKey>,
     pub limit: usize,
-    /// Sees every entry before it counts towards the limit; called without a lock held.
+    /// Applied before the limit, without holding any lock.
     pub filter: Option<&'a (dyn Fn(&Entry) -> bool + Send + Sync)>,
 }
 
-/// A list's answer, in key order.
-pub struct Listed {
+/// The result of a list, in key order.
+pub struct ListResult {
     pub entries: Vec<Arc<Entry>>,
-    /// The entries are the table's state at this revision.
+    /// The revision of the snapshot.
     pub revision: Revision,
-    /// They are its state at every revision from this one to `revision`.
-    pub changed: Revision,
+    /// The revision of the table's last change. The snapshot is valid from this revision through
+    /// `revision`.
+    pub last_changed: Revision,
     /// More entries follow the last one.
     pub more: bool,
-    /// How many follow; unknown when a filter is in use.
+    /// The number of entries after the last one. May be unknown if there is a filter.
     pub remaining: Option<u64>,
 }
 
-/// The ring no longer holds what comes after the revision asked for.
+/// The requested changes have been evicted from the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("changes are kept only after revision {floor}")]
-pub struct Behind {
+pub struct LaggedError {
     pub floor: Revision,
 }
 
@@ -55,25 +57,26 @@ pub struct Table {
 pub(crate) struct State {
     pub entries: BTreeMap<ObjectKey, Arc<Entry>>,
     pub ring: Ring,
-    /// The last change, or the revision of the load.
-    pub changed: Revision,
-    /// Those who watch one cluster.
-    pub of_cluster: HashMap<ClusterName, Slots>,
-    /// Those who watch all clusters.
-    pub of_all: Slots,
+    /// The revision of the last change or load.
+    pub last_changed: Revision,
+    /// The watchers of individual clusters.
+    pub cluster_watchers: HashMap<ClusterName, WatcherMap>,
+    /// The watchers of all clusters.
+    pub wildcard_watchers: WatcherMap,
 }
 
-/// Watchers by the address of their slot: a tenant can end thousands of watches at once.
-pub(crate) type Slots = BTreeMap<usize, Arc<Slot>>;
+/// Watchers keyed by id. Removal must be fast, because a tenant can close thousands of watches
+/// simultaneously.
+pub(crate) type WatcherMap = BTreeMap<usize, Arc<WatcherState>>;
 
 impl Table {
     pub(crate) fn new(id: TableId, revision: Arc<AtomicI64>, loaded: Revision) -> Self {
         let state = State {
             entries: BTreeMap::new(),
             ring: Ring::new(loaded),
-            changed: loaded,
-            of_cluster: HashMap::new(),
-            of_all: Slots::new(),
+            last_changed: loaded,
+            cluster_watchers: HashMap::new(),
+            wildcard_watchers: WatcherMap::new(),
         };
         Self { id, state: RwLock::new(state), revision }
     }
@@ -86,44 +89,45 @@ impl Table {
         self.state.read().entries.get(key).cloned()
     }
 
-    /// True when some entry fits. `fits` runs with the table held: it must be quick.
-    pub fn any(&self, fits: impl Fn(&Entry) -> bool) -> bool {
-        self.state.read().entries.values().any(|entry| fits(entry))
+    /// Returns whether any entry satisfies `predicate`, which runs under the table's lock and must
+    /// be fast.
+    pub fn any(&self, predicate: impl Fn(&Entry) -> bool) -> bool {
+        self.state.read().entries.values().any(|entry| predicate(entry))
     }
 
-    /// The entries in key order.
-    pub fn list(&self, query: Query<'_>) -> Listed {
+    /// Returns the matching entries in key order.
+    pub fn list(&self, query: Query<'_>) -> ListResult {
         let state = self.state.read();
-        let (changed, revision) = (state.changed, self.known(&state));
+        let (last_changed, revision) = (state.last_changed, self.current_revision(&state));
         let mut range = state.range(&query);
         let Some(filter) = query.filter else {
             let take = if query.limit == 0 { usize::MAX } else { query.limit };
             let entries: Vec<_> = range.by_ref().take(take).cloned().collect();
             let remaining = range.count() as u64;
-            return Listed {
+            return ListResult {
                 entries,
                 revision,
-                changed,
+                last_changed,
                 more: remaining > 0,
                 remaining: Some(remaining),
             };
         };
         let mut entries: Vec<_> = range.cloned().collect();
         drop(state);
-        let (mut kept, mut more) = (0, false);
+        let (mut n_matched, mut more) = (0, false);
         entries.retain(|entry| {
-            let wanted = !more && filter(entry);
-            if wanted && query.limit != 0 && kept == query.limit {
+            let is_match = !more && filter(entry);
+            if is_match && query.limit != 0 && n_matched == query.limit {
                 more = true;
                 return false;
             }
-            kept += usize::from(wanted);
-            wanted
+            n_matched += usize::from(is_match);
+            is_match
         });
-        Listed { entries, revision, changed, more, remaining: (!more).then_some(0) }
+        ListResult { entries, revision, last_changed, more, remaining: (!more).then_some(0) }
     }
 
-    /// How many entries there are.
+    /// Counts the entries in a scope and namespace.
     pub fn count(&self, scope: &ClusterScope, namespace: Option<&str>) -> u64 {
         let state = self.state.read();
         if let (ClusterScope::All, None) = (scope, namespace) {
@@ -133,26 +137,27 @@ impl Table {
             as u64
     }
 
-    /// The revision of the last change of any object of the table. Between it and the informer's
-    /// revision the table is what it was at every revision.
-    pub fn changed(&self) -> Revision {
-        self.state.read().changed
+    /// Returns the revision of the table's last change. The contents are the same at every revision
+    /// from there to the informer's revision.
+    pub fn last_changed(&self) -> Revision {
+        self.state.read().last_changed
     }
 
-    /// The ring holds every change after this revision.
+    /// Returns the revision after which the ring holds every change.
     pub fn floor(&self) -> Revision {
         self.state.read().ring.floor()
     }
 
-    /// The revision whose state the table surely shows: the informer's, or a change that is here
-    /// already although the informer's revision has not moved yet.
-    pub(crate) fn known(&self, state: &State) -> Revision {
-        state.changed.max(Revision(self.revision.load(Ordering::Acquire)))
+    /// Returns the revision that `state` reflects. This is the informer's revision, unless the
+    /// table has applied a newer change that the informer has not published yet.
+    pub(crate) fn current_revision(&self, state: &State) -> Revision {
+        state.last_changed.max(Revision(self.revision.load(Ordering::Acquire)))
     }
 }
 
 impl State {
-    /// The entries of a query's place after its start, in key order.
+    /// Iterates in key order over the entries in the query's scope and namespace that follow
+    /// `start_after`.
     pub fn range<'s>(
         &'s self,
         query: &Query<'s>,
@@ -181,43 +186,52 @@ impl State {
             .map(|(_, entry)| entry)
     }
 
-    /// Makes a change. Those who must be woken for it are added to `woken`; they learn of it when
-    /// the informer's revision has moved. Returns the bytes the ring grew by.
-    pub fn apply(&mut self, change: Change, woken: &mut Vec<Arc<Slot>>) -> usize {
+    /// Applies a change and returns the number of bytes added to the ring. Adds the affected
+    /// watchers to `to_wake`, to be woken after the informer's revision has advanced.
+    pub fn apply(&mut self, change: Change, to_wake: &mut Vec<Arc<WatcherState>>) -> usize {
         let entry = &change.entry;
         let revision = change.revision();
         if change.kind == ChangeKind::Deleted {
             self.entries.remove(&entry.key);
-        } else if let Some(slot) = self.entries.get_mut(&entry.key) {
-            *slot = entry.clone();
+        } else if let Some(existing) = self.entries.get_mut(&entry.key) {
+            *existing = entry.clone();
         } else {
             self.entries.insert(entry.key.clone(), entry.clone());
         }
-        let of_cluster = self.of_cluster.get(&entry.key.cluster);
-        for slot in of_cluster.into_iter().flat_map(Slots::values).chain(self.of_all.values()) {
-            if slot.wants(&entry.key.namespace) && slot.mark(revision) {
-                woken.push(slot.clone());
+        let cluster_watchers = self.cluster_watchers.get(&entry.key.cluster);
+        for watcher in cluster_watchers
+            .into_iter()
+            .flat_map(WatcherMap::values)
+            .chain(self.wildcard_watchers.values())
+        {
+            if watcher.matches_namespace(&entry.key.namespace) && watcher.mark_pending(revision) {
+                to_wake.push(watcher.clone());
             }
         }
-        self.changed = revision;
+        self.last_changed = revision;
         let bytes = change.bytes();
         self.ring.push(change);
         bytes
     }
 
-    /// Puts another state in place of this one, as of revision `at`. Every cursor is behind then.
+    /// Replaces the contents with a snapshot at revision `at`. All cursors fall behind as a result.
     pub fn replace(
         &mut self,
         entries: BTreeMap<ObjectKey, Arc<Entry>>,
         at: Revision,
-        woken: &mut Vec<Arc<Slot>>,
+        to_wake: &mut Vec<Arc<WatcherState>>,
     ) {
         self.entries = entries;
         self.ring = Ring::new(at);
-        self.changed = at;
-        for slot in self.of_cluster.values().flat_map(Slots::values).chain(self.of_all.values()) {
-            slot.mark_lost(at);
-            woken.push(slot.clone());
+        self.last_changed = at;
+        for watcher in self
+            .cluster_watchers
+            .values()
+            .flat_map(WatcherMap::values)
+            .chain(self.wildcard_watchers.values())
+        {
+            watcher.mark_lost(at);
+            to_wake.push(watcher.clone());
         }
     }
 }

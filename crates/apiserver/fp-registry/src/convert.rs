@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use fp_base::Revision;
 use fp_informer::{Entry, ObjectKey};
-use fp_keyspace::Served;
+use fp_keyspace::ServedBody;
 
 use crate::Error;
 
-/// An entry of a body at a revision.
-pub(crate) fn entry(key: ObjectKey, served: Served, revision: Revision) -> Arc<Entry> {
+pub(crate) fn new_entry(key: ObjectKey, served: ServedBody, revision: Revision) -> Arc<Entry> {
     Arc::new(Entry::new(key, revision, served.json.into(), served.labels, served.deleting))
 }
 
-/// The last state of an object that was deleted at `revision`.
+/// Returns the last state of an object, with its revision set to that of the delete.
 pub(crate) fn tombstone(last: &Entry, revision: Revision) -> Result<Arc<Entry>, Error> {
-    let json = fp_keyspace::respin(&last.json, &last.key.cluster, revision).map_err(codec_error)?;
+    let json =
+        fp_keyspace::with_revision(&last.json, &last.key.cluster, revision).map_err(codec_error)?;
     let (key, labels) = (last.key.clone(), last.labels.clone());
     Ok(Arc::new(Entry::new(key, revision, json.into(), labels, last.deleting)))
 }
@@ -26,8 +26,12 @@ pub(crate) fn codec_error(error: fp_keyspace::Error) -> Error {
 
 pub(crate) fn store_error(error: fp_store::Error) -> Error {
     match error {
-        fp_store::Error::Compacted { asked, oldest } => Error::Compacted { asked, oldest },
-        fp_store::Error::Future { asked, newest } => Error::TooNew { asked, newest },
+        fp_store::Error::Compacted { requested: asked, oldest } => {
+            Error::Compacted { requested: asked, oldest }
+        }
+        fp_store::Error::Future { requested: asked, newest } => {
+            Error::TooNew { requested: asked, newest }
+        }
         fp_store::Error::TooLarge { bytes, .. } => Error::TooLarge { bytes },
         fp_store::Error::Unknown(_) => Error::Unknown(error),
         _ => Error::Store(error),

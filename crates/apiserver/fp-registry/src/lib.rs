@@ -1,10 +1,11 @@
-//! One resource's get, list, guarded create, update and delete, and watch; the pump from store to
-//! informer; the trait [`Backend`].
+//! Object storage: get, list, watch and guarded writes behind the [`Backend`] trait, plus the pump
+//! that feeds the informer from the store.
 //!
-//! Deliberately absent: admission, HTTP, RBAC.
+//! This crate is independent of admission, HTTP and RBAC.
 
-pub mod condition;
 mod convert;
+pub mod health;
+mod interner;
 mod list;
 mod log;
 mod metrics;
@@ -14,7 +15,6 @@ mod prepared;
 pub mod pump;
 mod shared;
 pub mod store;
-mod strings;
 mod unreadable;
 mod watch;
 mod write;
@@ -34,25 +34,25 @@ pub use store::StoreBackend;
 pub enum Error {
     #[error("object does not exist")]
     NotFound,
-    #[error("object exists already")]
+    #[error("object already exists")]
     Exists,
-    /// The expected revision is not the current one; the object as it is now, `None` when it is
-    /// gone.
+    /// The expected revision is not the current one. Holds the current object, or `None` if it has
+    /// been deleted.
     #[error("object has changed")]
     Conflict(Option<Arc<Entry>>),
-    /// A guard's key has another revision: the writer's epoch is over.
+    /// A guard's object has changed, which typically means that the writer has lost leadership.
     #[error("guard does not hold")]
     Guard,
-    #[error("revision {asked} is compacted, oldest is {oldest}")]
-    Compacted { asked: Revision, oldest: Revision },
-    /// Memory has not reached the revision in time (3 s).
-    #[error("revision {asked} is not reached, newest is {newest}")]
-    TooNew { asked: Revision, newest: Revision },
+    #[error("revision {requested} is compacted, oldest is {oldest}")]
+    Compacted { requested: Revision, oldest: Revision },
+    /// The informer did not reach the revision within 3 s.
+    #[error("revision {requested} has not been reached, newest is {newest}")]
+    TooNew { requested: Revision, newest: Revision },
     #[error("stored object is too large: {bytes} bytes")]
     TooLarge { bytes: usize },
-    #[error("encode or decode object: {0}")]
+    #[error("cannot encode or decode object: {0}")]
     Codec(String),
-    /// There is such an object, which can only be deleted.
+    /// The object exists but cannot be decoded. It can only be deleted.
     #[error("object stored at {key} cannot be read: {why}")]
     Unreadable { key: fp_store::Key, why: String },
     #[error("outcome of the write is unknown")]
@@ -61,24 +61,24 @@ pub enum Error {
     Store(#[source] fp_store::Error),
 }
 
-/// Whose objects: a resource, in one cluster or in all.
+/// The objects of a resource in one cluster or in all clusters.
 #[derive(Clone)]
-pub struct Place<'a> {
+pub struct Collection<'a> {
     pub info: &'a Arc<ResourceInfo>,
     pub scope: &'a ClusterScope,
-    /// `None`: all namespaces, or a cluster-scoped resource.
+    /// `None` for all namespaces or for a cluster-scoped resource.
     pub namespace: Option<&'a str>,
-    /// The resource's objects under every definition (identities and `customresources`), not of
-    /// `info` alone: for reads of metadata over all clusters.
+    /// Includes the objects of all definitions of the resource (every export identity and
+    /// `customresources`), not just `info`. Used for metadata reads across all clusters.
     pub mixed: bool,
 }
 
 /// How fresh a read must be (`resourceVersion` and `resourceVersionMatch`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freshness {
-    /// At least as new as when the call began.
+    /// At least as new as the store was when the call started.
     Newest,
-    /// Whatever memory holds.
+    /// Whatever the informer currently holds.
     Any,
     AtLeast(Revision),
     /// Exactly this revision, from the store's history.
@@ -91,13 +91,13 @@ pub struct Page {
     pub revision: Revision,
     /// More entries follow the last one.
     pub more: bool,
-    /// How many follow, when it is known.
+    /// The number of entries after the last one, if known.
     pub remaining: Option<u64>,
-    /// Objects of the place that cannot be read and so are in no page, told with the first one.
+    /// The objects that are omitted because they cannot be decoded. Only set on the first page.
     pub unreadable: Vec<ObjectKey>,
 }
 
-/// What a list asks for. `filter` sees every entry before it counts towards `limit` (0: none).
+/// The parameters of a list. `filter` is applied before `limit`, and a limit of 0 means unlimited.
 pub struct ListQuery<'a> {
     pub freshness: Freshness,
     pub start_after: Option<&'a ObjectKey>,
@@ -105,25 +105,26 @@ pub struct ListQuery<'a> {
     pub filter: Option<&'a (dyn Fn(&Entry) -> bool + Send + Sync)>,
 }
 
-/// Where a watch begins.
+/// The starting point of a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WatchFrom {
     /// Changes after this revision.
     After(Revision),
-    /// First everything that exists (at least as fresh as the call), then changes.
+    /// All existing objects, followed by changes. If `fresh` is set, the objects are at least as
+    /// new as the call.
     Start { fresh: bool },
 }
 
-/// What a watch yields.
+/// An item produced by a watch.
 #[derive(Clone, Debug)]
-pub enum Step {
+pub enum WatchItem {
     Change(Change),
     /// The initial objects of `WatchFrom::Start` are complete at this revision.
     Synced(Revision),
 }
 
-impl Step {
-    /// What its object takes.
+impl WatchItem {
+    /// Returns the approximate memory usage of the item's object.
     pub fn bytes(&self) -> usize {
         match self {
             Self::Change(change) => change.entry.bytes(),
@@ -132,21 +133,23 @@ impl Step {
     }
 }
 
-/// A running watch. Dropping it ends it.
+/// A running watch. Dropping it cancels the watch.
 #[async_trait]
 pub trait Watch: Send {
-    /// The next steps; waits for them. `Compacted` when history is gone.
-    async fn next(&mut self) -> Result<Vec<Step>, Error>;
-    /// Whether the next steps come from the store, because memory no longer has them. They take
-    /// memory of their own, up to [`fp_store::BATCH_BYTES_MAX`] and one change.
+    /// Waits for the next items. Fails with `Compacted` if the history is no longer available.
+    async fn next(&mut self) -> Result<Vec<WatchItem>, Error>;
+    /// Returns whether the next items have been evicted from the informer and must be read from the
+    /// store. Reading them allocates up to [`fp_store::BATCH_BYTES_MAX`] plus one change.
     fn is_behind(&self) -> bool;
-    /// The revision up to which everything has been delivered by `next` so far.
+    /// Returns the revision up to which `next` has delivered everything.
     fn delivered(&self) -> Revision;
-    /// Brings `delivered` up to what memory holds when nothing is pending, for a bookmark.
+    /// Advances `delivered` to the informer's revision if nothing is pending, and returns it for
+    /// use in a bookmark.
     fn progress(&mut self) -> Revision;
 }
 
-/// A write's extra condition: the object at `key` of `info` still has this revision.
+/// A precondition for a write: the object identified by `info` and `key` must still have this
+/// revision.
 #[derive(Clone)]
 pub struct Guard {
     pub info: Arc<ResourceInfo>,
@@ -154,8 +157,8 @@ pub struct Guard {
     pub revision: Revision,
 }
 
-/// Where a surface's objects live. The shard's is [`store::StoreBackend`]; caches and virtual
-/// workspaces bring their own.
+/// The storage behind a surface. The shard uses [`store::StoreBackend`], while caches and virtual
+/// workspaces provide their own implementations.
 #[async_trait]
 pub trait Backend: Send + Sync + 'static {
     async fn get(
@@ -164,13 +167,15 @@ pub trait Backend: Send + Sync + 'static {
         key: &ObjectKey,
         freshness: Freshness,
     ) -> Result<Option<Arc<Entry>>, Error>;
-    async fn list(&self, place: Place<'_>, query: ListQuery<'_>) -> Result<Page, Error>;
-    /// Whether a list has to read the store's history, which takes memory for all that it finds.
-    fn reads_history(&self, place: &Place<'_>, freshness: Freshness) -> bool;
-    /// The revision of what a read sees that is at least this fresh.
+    async fn list(&self, collection: Collection<'_>, query: ListQuery<'_>) -> Result<Page, Error>;
+    /// Returns whether a list may have to read the store's history, which allocates memory for all
+    /// results.
+    fn reads_history(&self, collection: &Collection<'_>, freshness: Freshness) -> bool;
+    /// Returns the revision that a read with this freshness would see.
     async fn revision(&self, freshness: Freshness) -> Result<Revision, Error>;
-    async fn count(&self, place: Place<'_>) -> Result<u64, Error>;
-    /// Stores `object` (in the storage version). The entry returned carries its revision.
+    async fn count(&self, collection: Collection<'_>) -> Result<u64, Error>;
+    /// Stores `object`, which must be in the storage version. Returns the entry with its new
+    /// revision.
     async fn create(
         &self,
         info: &Arc<ResourceInfo>,
@@ -186,7 +191,7 @@ pub trait Backend: Send + Sync + 'static {
         object: &Object,
         guards: &[Guard],
     ) -> Result<Arc<Entry>, Error>;
-    /// Removes the key. The entry returned is the last state at the revision of the delete.
+    /// Deletes an object. Returns its last state with the revision of the delete.
     async fn delete(
         &self,
         info: &Arc<ResourceInfo>,
@@ -194,25 +199,30 @@ pub trait Backend: Send + Sync + 'static {
         expected: Revision,
         guards: &[Guard],
     ) -> Result<Arc<Entry>, Error>;
-    /// Removes an object that cannot be read, and only such a one.
+    /// Deletes an object that cannot be decoded. Fails if the object is readable.
     async fn delete_unreadable(
         &self,
         info: &Arc<ResourceInfo>,
         key: &ObjectKey,
     ) -> Result<(), Error>;
-    /// Removes objects that are left in a cluster, readable or not and whether anything still
-    /// defines them, but not those of `kept`. Returns how many there were, which can be more than
-    /// one call removes.
+    /// Deletes the remaining objects in a cluster, apart from those of the resource `except`. This
+    /// includes unreadable objects and objects without a definition.
+    ///
+    /// Returns the number of objects found, which can be more than one call deletes.
     async fn purge(
         &self,
         cluster: &ClusterName,
-        kept: &Gr,
+        except: &Gr,
         guards: &[Guard],
     ) -> Result<usize, Error>;
-    async fn watch(&self, place: Place<'_>, from: WatchFrom) -> Result<Box<dyn Watch>, Error>;
+    async fn watch(
+        &self,
+        collection: Collection<'_>,
+        from: WatchFrom,
+    ) -> Result<Box<dyn Watch>, Error>;
 }
 
-/// Writes `seconds`-lived objects: only core events have a TTL.
+/// Returns the TTL for a resource's objects, or 0 if they do not expire. Only events have a TTL.
 pub fn ttl_secs(info: &ResourceInfo) -> u32 {
     if &*info.gr.resource == "events" && matches!(&*info.gr.group, "" | "events.k8s.io") {
         3600
@@ -221,7 +231,7 @@ pub fn ttl_secs(info: &ResourceInfo) -> u32 {
     }
 }
 
-/// The key of an object.
+/// Builds an object key.
 pub fn key(cluster: &ClusterName, namespace: &str, name: &str) -> ObjectKey {
     ObjectKey { cluster: cluster.clone(), namespace: namespace.into(), name: name.into() }
 }

@@ -9,26 +9,28 @@ use fp_store::{Row, Store};
 use crate::convert::store_error;
 use crate::metrics::observe;
 use crate::shared::Shared;
-use crate::{Error, ListQuery, Page, Place};
+use crate::{Collection, Error, ListQuery, Page};
 
-/// Rows that are read from history at a time. Each may have 1.5 MiB.
+/// The number of rows read from history per query. A row can be as large as 1.5 MiB.
 const HISTORY_PAGE_ROWS: usize = 50;
-/// A page from history ends when it has so much superseded JSON, if the caller set a limit.
+/// In a paginated list from history, a page ends once it holds this much JSON of superseded
+/// objects.
 const HISTORY_PAGE_BYTES: usize = 16 << 20;
-/// How much JSON a list without a limit may hold of objects that have changed since its revision.
+/// The maximum JSON size of superseded objects in an unpaginated list. An object is superseded if
+/// it has changed since the list's revision.
 const SUPERSEDED_BYTES_MAX: usize = 64 << 20;
 
-pub(crate) fn memory_query<'a>(place: &Place<'a>, query: &ListQuery<'a>) -> Query<'a> {
+pub(crate) fn informer_query<'a>(collection: &Collection<'a>, query: &ListQuery<'a>) -> Query<'a> {
     Query {
-        scope: place.scope,
-        namespace: place.namespace,
+        scope: collection.scope,
+        namespace: collection.namespace,
         start_after: query.start_after,
         limit: query.limit,
         filter: query.filter,
     }
 }
 
-pub(crate) fn page(
+pub(crate) fn new_page(
     entries: Vec<Arc<Entry>>,
     revision: Revision,
     more: bool,
@@ -37,39 +39,40 @@ pub(crate) fn page(
     Page { entries, revision, more, remaining, unreadable: Vec::new() }
 }
 
-/// A list at a past revision since which the table has not changed: memory has it.
+/// Serves a list at a past revision from the informer. Returns `None` if the table has changed
+/// since then.
 pub(crate) fn list_unchanged(
     table: &Table,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     query: &ListQuery<'_>,
     at: Revision,
 ) -> Option<Page> {
-    let listed = table.list(memory_query(place, query));
-    (listed.changed <= at).then(|| page(listed.entries, at, listed.more, listed.remaining))
+    let listed = table.list(informer_query(collection, query));
+    (listed.last_changed <= at).then(|| new_page(listed.entries, at, listed.more, listed.remaining))
 }
 
-/// A list at a past revision, from the store's history.
+/// Lists a collection at a past revision from the store's history.
 pub(crate) async fn list_history(
     shared: &Shared,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     query: &ListQuery<'_>,
     at: Revision,
 ) -> Result<Page, Error> {
-    let prefix = shared.prefix(place)?;
+    let prefix = shared.prefix(collection)?;
     let mut start_after = match query.start_after {
-        Some(key) => Some(shared.key(place.info, key)?),
+        Some(key) => Some(shared.key(collection.info, key)?),
         None => None,
     };
-    // A namespace over all clusters is no prefix.
-    let namespace = place.namespace.filter(|_| *place.scope == ClusterScope::All);
-    let wanted = |entry: &Entry| {
+    // Across all clusters, the prefix does not restrict the namespace.
+    let namespace = collection.namespace.filter(|_| *collection.scope == ClusterScope::All);
+    let is_match = |entry: &Entry| {
         namespace.is_none_or(|ns| *entry.key.namespace == *ns)
             && query.filter.is_none_or(|f| f(entry))
     };
-    // Objects that have not changed are shared with memory.
-    let tables = match place.mixed {
-        true => shared.informer.tables_of(fp_keyspace::stored_gr(place.info)),
-        false => vec![shared.table(place.info)],
+    // Reuse the informer's entries for objects that have not changed.
+    let tables = match collection.mixed {
+        true => shared.informer.tables_of(fp_keyspace::stored_gr(collection.info)),
+        false => vec![shared.table(collection.info)],
     };
     let unchanged = |row: &Row| {
         let key = shared.object_key(&shared.layout.split(&row.key)?);
@@ -85,33 +88,33 @@ pub(crate) async fn list_history(
         };
         let rows = observe("list", shared.store.list(page_query)).await.map_err(store_error)?;
         for row in &rows.rows {
-            let known = unchanged(row);
-            let is_superseded = known.is_none();
-            let entry = match known.map_or_else(|| shared.decode_row(row), Ok) {
+            let cached = unchanged(row);
+            let is_superseded = cached.is_none();
+            let entry = match cached.map_or_else(|| shared.decode_row(row), Ok) {
                 Ok(entry) => entry,
-                // As in memory: the rest of the page is served.
+                // Skip the object, as lists from the informer do.
                 Err(Error::Unreadable { .. }) => continue,
                 Err(error) => return Err(error),
             };
-            if !wanted(&entry) {
+            if !is_match(&entry) {
                 continue;
             }
             let is_full = entries.len() == query.limit || n_bytes >= HISTORY_PAGE_BYTES;
             if query.limit != 0 && is_full {
-                return Ok(page(entries, at, true, None));
+                return Ok(new_page(entries, at, true, None));
             }
             if is_superseded {
                 n_bytes += entry.json.len();
             }
             if n_bytes > SUPERSEDED_BYTES_MAX {
-                // After a 410, clients list the newest state.
-                return Err(Error::Compacted { asked: at, oldest: shared.informer.revision() });
+                // A 410 makes clients relist at the latest revision.
+                return Err(Error::Compacted { requested: at, oldest: shared.informer.revision() });
             }
             entries.push(entry);
         }
         match rows.rows.last() {
             Some(last) if rows.more => start_after = Some(last.key.clone()),
-            _ => return Ok(page(entries, at, false, Some(0))),
+            _ => return Ok(new_page(entries, at, false, Some(0))),
         }
     }
 }

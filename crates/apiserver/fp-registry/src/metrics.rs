@@ -1,4 +1,5 @@
-//! Metrics and spans of calls to the store. As in k3s, they have etcd's names whatever the store is.
+//! Metrics and spans for store calls. As in k3s, the metrics use etcd's names regardless of the
+//! actual store.
 
 use std::sync::LazyLock;
 use std::time::Instant;
@@ -22,9 +23,9 @@ pub async fn observe<T, E>(
     operation: &'static str,
     call: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
-    let began = Instant::now();
+    let started = Instant::now();
     let result = call.instrument(tracing::info_span!("store", operation)).await;
-    DURATION.with_label_values(&[operation]).observe(began.elapsed().as_secs_f64());
+    DURATION.with_label_values(&[operation]).observe(started.elapsed().as_secs_f64());
     ERRORS.with_label_values(&[operation]).inc_by(result.is_err().into());
     result
 }

@@ -1,82 +1,85 @@
-//! Reads of one resource under every definition: each export identity and each CRD has a table of
-//! its own, and a read of metadata over all clusters sees them together (kcp
-//! `pkg/server/apiextensions.go`, `getForWildcardPartialMetadata`).
+//! Mixed reads, which cover all definitions of a resource.
+//!
+//! CRDs and each export identity have separate tables, and a metadata read across all clusters
+//! merges them (`getForWildcardPartialMetadata` in kcp's `pkg/server/apiextensions.go`).
 
 use std::sync::Arc;
 
 use fp_base::Revision;
 use fp_informer::{Entry, ObjectKey};
 
-use crate::list::{list_history, page};
+use crate::list::{list_history, new_page};
 use crate::shared::Shared;
-use crate::{Error, Freshness, ListQuery, Page, Place};
+use crate::{Collection, Error, Freshness, ListQuery, Page};
 
-/// A page of the place, in key order. Entries of equal keys stay on one page, since a token can
-/// only name the key.
+/// Returns a page in key order. Entries with equal keys stay on the same page, because a continue
+/// token can only identify a key.
 pub(crate) async fn list(
     shared: &Shared,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     query: &ListQuery<'_>,
 ) -> Result<Page, Error> {
     let (mut entries, revision) = match query.freshness {
-        Freshness::Exact(at) => (history(shared, place, query, at).await?, at),
+        Freshness::Exact(at) => (list_from_history(shared, collection, query, at).await?, at),
         freshness => {
-            shared.fresh(freshness).await?;
-            in_memory(shared, place, query.start_after)
+            shared.wait_until_fresh(freshness).await?;
+            list_from_informer(shared, collection, query.start_after)
         }
     };
     if let Some(filter) = query.filter {
         entries.retain(|entry| filter(entry));
     }
-    let more = cut(&mut entries, query.limit);
-    let remaining = query.filter.is_none().then_some(more);
-    Ok(page(entries, revision, more > 0, remaining))
+    let n_remaining = truncate_page(&mut entries, query.limit);
+    let remaining = query.filter.is_none().then_some(n_remaining);
+    Ok(new_page(entries, revision, n_remaining > 0, remaining))
 }
 
-/// Everything of the place, and the revision of that state.
+/// Returns all entries in the collection and the revision of the snapshot.
 pub(crate) async fn snapshot(
     shared: &Shared,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     fresh: bool,
 ) -> Result<(Vec<Arc<Entry>>, Revision), Error> {
     if fresh {
-        shared.fresh(Freshness::Newest).await?;
+        shared.wait_until_fresh(Freshness::Newest).await?;
     }
-    Ok(in_memory(shared, place, None))
+    Ok(list_from_informer(shared, collection, None))
 }
 
-fn in_memory(
+fn list_from_informer(
     shared: &Shared,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     start_after: Option<&ObjectKey>,
 ) -> (Vec<Arc<Entry>>, Revision) {
-    let gr = fp_keyspace::stored_gr(place.info);
-    shared.informer.list_all(gr, place.namespace, start_after)
+    let gr = fp_keyspace::stored_gr(collection.info);
+    shared.informer.list_all(gr, collection.namespace, start_after)
 }
 
-/// The store keeps definitions apart, a list does not: all of it is read for each page.
-async fn history(
+/// Lists at a past revision. The store sorts by definition first, so every page has to read and
+/// sort the whole collection.
+async fn list_from_history(
     shared: &Shared,
-    place: &Place<'_>,
+    collection: &Collection<'_>,
     query: &ListQuery<'_>,
     at: Revision,
 ) -> Result<Vec<Arc<Entry>>, Error> {
-    shared.reach(at).await?;
+    shared.wait_for_revision(at).await?;
     let all = ListQuery { freshness: query.freshness, start_after: None, limit: 0, filter: None };
-    let mut entries = list_history(shared, place, &all, at).await?.entries;
+    let mut entries = list_history(shared, collection, &all, at).await?.entries;
     entries.retain(|entry| query.start_after.is_none_or(|after| entry.key > *after));
     entries.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(entries)
 }
 
-/// Keeps the first `limit` (0: all) and those with the last one's key; answers how many are left.
-fn cut(entries: &mut Vec<Arc<Entry>>, limit: usize) -> u64 {
+/// Truncates to `limit` entries (0 means unlimited), plus any that share the last entry's key.
+/// Returns the number of entries removed.
+fn truncate_page(entries: &mut Vec<Arc<Entry>>, limit: usize) -> u64 {
     if limit == 0 || entries.len() <= limit {
         return 0;
     }
     let last = entries[limit - 1].key.clone();
     let keep = limit + entries[limit..].iter().take_while(|e| e.key == last).count();
-    let left = entries.len() - keep;
+    let n_removed = entries.len() - keep;
     entries.truncate(keep);
-    left as u64
+    n_removed as u64
 }

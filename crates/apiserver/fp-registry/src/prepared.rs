@@ -1,7 +1,8 @@
-//! Values that are being written, in the form in which they are served. When the pump sees the
-//! events of these writes, it need not decode them again.
+//! Caches the decoded form of in-flight writes, so that the pump does not have to decode them
+//! again.
 //!
-//! Only a shortcut: what is not here, or differs in a byte, the pump decodes itself.
+//! This is only an optimization. The pump decodes any value that is missing from the cache or
+//! differs from the cached bytes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,64 +10,66 @@ use std::sync::Arc;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_informer::{Entry, ObjectKey};
-use fp_keyspace::Draft;
+use fp_keyspace::DraftBody;
 use fp_store::Key;
 use parking_lot::Mutex;
 
-use crate::convert::entry;
+use crate::convert::new_entry;
 
-/// Writes under way that are remembered. Beyond it the oldest knowledge is dropped, all at once.
+/// The maximum number of cached writes. The cache is cleared when it is full.
 const PREPARED_MAX: usize = 1024;
 
 #[derive(Default)]
-pub(crate) struct Prepared {
-    slots: Mutex<HashMap<Key, Slot>>,
+pub(crate) struct PreparedWrites {
+    writes: Mutex<HashMap<Key, PreparedWrite>>,
 }
 
-struct Slot {
+struct PreparedWrite {
     value: Bytes,
     key: ObjectKey,
-    draft: Arc<Draft>,
-    /// What the writer has answered with, when it was first.
+    draft: Arc<DraftBody>,
+    /// The entry built by the writer, if the writer finished before the pump saw the event.
     entry: Option<Arc<Entry>>,
 }
 
-impl Prepared {
-    /// Before a commit: `value` is about to be written under `key`.
-    pub fn put(&self, at: Key, key: ObjectKey, value: Bytes, draft: Arc<Draft>) {
-        let mut slots = self.slots.lock();
-        if slots.len() >= PREPARED_MAX {
-            slots.clear();
+impl PreparedWrites {
+    /// Registers a value that is about to be committed.
+    pub fn put(&self, store_key: Key, key: ObjectKey, value: Bytes, draft: Arc<DraftBody>) {
+        let mut writes = self.writes.lock();
+        if writes.len() >= PREPARED_MAX {
+            writes.clear();
         }
-        slots.insert(at, Slot { value, key, draft, entry: None });
+        writes.insert(store_key, PreparedWrite { value, key, draft, entry: None });
     }
 
-    /// After the commit: the writer has made the entry.
-    pub fn made(&self, at: &Key, entry: &Arc<Entry>, value: &Bytes) {
-        if let Some(slot) = self.slots.lock().get_mut(at).filter(|slot| slot.value == *value) {
-            slot.entry = Some(entry.clone());
-        }
-    }
-
-    /// The commit has failed.
-    pub fn forget(&self, at: &Key, value: &Bytes) {
-        let mut slots = self.slots.lock();
-        if slots.get(at).is_some_and(|slot| slot.value == *value) {
-            slots.remove(at);
+    /// Records the entry that the writer built after the commit.
+    pub fn set_entry(&self, store_key: &Key, entry: &Arc<Entry>, value: &Bytes) {
+        if let Some(write) =
+            self.writes.lock().get_mut(store_key).filter(|write| write.value == *value)
+        {
+            write.entry = Some(entry.clone());
         }
     }
 
-    /// The entry of an event that carries `value`, if the value was written from here.
-    pub fn take(&self, at: &Key, value: &Bytes, revision: Revision) -> Option<Arc<Entry>> {
-        let slot = self.slots.lock().remove(at)?;
-        if slot.value != *value {
+    /// Removes a value whose commit has failed.
+    pub fn remove(&self, store_key: &Key, value: &Bytes) {
+        let mut writes = self.writes.lock();
+        if writes.get(store_key).is_some_and(|write| write.value == *value) {
+            writes.remove(store_key);
+        }
+    }
+
+    /// Returns the entry for an event if this process wrote its `value`.
+    pub fn take(&self, store_key: &Key, value: &Bytes, revision: Revision) -> Option<Arc<Entry>> {
+        let write = self.writes.lock().remove(store_key)?;
+        if write.value != *value {
             return None;
         }
-        match slot.entry {
-            Some(made) if made.revision == revision => Some(made),
+        match write.entry {
+            Some(existing) if existing.revision == revision => Some(existing),
             _ => {
-                let served = slot.draft.at(&slot.key.cluster, revision);
-                Some(entry(slot.key, served, revision))
+                let served = write.draft.to_served(&write.key.cluster, revision);
+                Some(new_entry(write.key, served, revision))
             }
         }
     }

@@ -1,5 +1,7 @@
-//! [`StoreBackend`]: a shard's objects. Reads are answered from memory, as fresh as they are asked
-//! to be, or from the store's history; writes go to the store and come back through the pump.
+//! [`StoreBackend`], which holds a shard's objects.
+//!
+//! Reads are served from the informer once it is fresh enough, or from the store's history. Writes
+//! go to the store and reach the informer through the pump.
 
 use std::sync::Arc;
 
@@ -11,18 +13,19 @@ use fp_object::Object;
 use fp_schema::ResourceInfo;
 use fp_store::Store;
 
-use crate::condition::Condition;
-use crate::list::{list_history, list_unchanged, memory_query, page};
-use crate::prepared::Prepared;
+use crate::health::StoreHealth;
+use crate::interner::Interner;
+use crate::list::{informer_query, list_history, list_unchanged, new_page};
+use crate::prepared::PreparedWrites;
 use crate::pump::Pump;
-use crate::shared::{Counts, Shared};
-use crate::strings::Strings;
-use crate::unreadable::Unreadable;
+use crate::shared::{Shared, SkippedRows};
+use crate::unreadable::UnreadableObjects;
 use crate::{
-    Backend, Error, Freshness, Guard, ListQuery, Page, Place, Watch, WatchFrom, mixed, watch, write,
+    Backend, Collection, Error, Freshness, Guard, ListQuery, Page, Watch, WatchFrom, mixed, watch,
+    write,
 };
 
-/// The objects of one store.
+/// A [`Backend`] on top of a store and an informer.
 pub struct StoreBackend {
     pub(crate) shared: Arc<Shared>,
 }
@@ -33,17 +36,17 @@ impl StoreBackend {
             store,
             informer,
             layout,
-            prepared: Prepared::default(),
-            strings: Strings::default(),
-            counts: Counts::default(),
-            condition: Condition::default(),
-            unreadable: Unreadable::default(),
+            prepared: PreparedWrites::default(),
+            interner: Interner::default(),
+            skipped_rows: SkippedRows::default(),
+            health: StoreHealth::default(),
+            unreadable: UnreadableObjects::default(),
         };
         Self { shared: Arc::new(shared) }
     }
 
-    /// Reads the whole store into the informer. The pump that is returned keeps it in step while
-    /// it runs; there is one per backend.
+    /// Loads the whole store into the informer and returns the pump that keeps it up to date. There
+    /// must only be one pump per backend.
     pub async fn load(&self) -> Result<Pump, Error> {
         let pump = Pump::new(self.shared.clone());
         pump.load().await?;
@@ -58,44 +61,48 @@ impl StoreBackend {
         &self.shared.store
     }
 
-    /// What the pump could not take in.
-    pub fn counts(&self) -> &Counts {
-        &self.shared.counts
+    /// Returns the counters for rows that the pump has skipped.
+    pub fn skipped_rows(&self) -> &SkippedRows {
+        &self.shared.skipped_rows
     }
 
-    /// How many stored objects cannot be read.
+    /// Returns the number of stored objects that cannot be decoded.
     pub fn n_unreadable(&self) -> usize {
         self.shared.unreadable.len()
     }
 
-    /// Whether the store serves and memory follows, as far as the pump knows.
-    pub fn condition(&self) -> &Condition {
-        &self.shared.condition
+    /// Returns the last known health of the store and the informer.
+    pub fn health(&self) -> &StoreHealth {
+        &self.shared.health
     }
 
-    /// The table of a resource, made when it is asked for the first time.
+    /// Returns a resource's table, creating it on first use.
     pub fn table(&self, info: &ResourceInfo) -> Arc<Table> {
         self.shared.table(info)
     }
 
-    async fn read_page(&self, place: &Place<'_>, query: &ListQuery<'_>) -> Result<Page, Error> {
+    async fn read_page(
+        &self,
+        collection: &Collection<'_>,
+        query: &ListQuery<'_>,
+    ) -> Result<Page, Error> {
         let shared = &self.shared;
-        if place.mixed {
-            return mixed::list(shared, place, query).await;
+        if collection.mixed {
+            return mixed::list(shared, collection, query).await;
         }
-        let table = shared.table(place.info);
+        let table = shared.table(collection.info);
         if let Freshness::Exact(at) = query.freshness {
-            shared.reach(at).await?;
-            if at >= table.changed()
-                && let Some(page) = list_unchanged(&table, place, query, at)
+            shared.wait_for_revision(at).await?;
+            if at >= table.last_changed()
+                && let Some(page) = list_unchanged(&table, collection, query, at)
             {
                 return Ok(page);
             }
-            return list_history(shared, place, query, at).await;
+            return list_history(shared, collection, query, at).await;
         }
-        shared.fresh(query.freshness).await?;
-        let listed = table.list(memory_query(place, query));
-        Ok(page(listed.entries, listed.revision, listed.more, listed.remaining))
+        shared.wait_until_fresh(query.freshness).await?;
+        let listed = table.list(informer_query(collection, query));
+        Ok(new_page(listed.entries, listed.revision, listed.more, listed.remaining))
     }
 }
 
@@ -109,14 +116,14 @@ impl Backend for StoreBackend {
     ) -> Result<Option<Arc<Entry>>, Error> {
         let shared = &self.shared;
         if let Freshness::Exact(at) = freshness {
-            shared.reach(at).await?;
+            shared.wait_for_revision(at).await?;
             return shared.get_at(info, key, at).await;
         }
-        shared.fresh(freshness).await?;
+        shared.wait_until_fresh(freshness).await?;
         let found = shared.table(info).get(key);
         if found.is_none() && shared.unreadable.len() > 0 {
-            let at = shared.key(info, key)?;
-            shared.unreadable.check(&at)?;
+            let store_key = shared.key(info, key)?;
+            shared.unreadable.check(&store_key)?;
             if shared.unreadable.is_full() {
                 return shared.get_at(info, key, Revision::ZERO).await;
             }
@@ -124,26 +131,26 @@ impl Backend for StoreBackend {
         Ok(found)
     }
 
-    async fn list(&self, place: Place<'_>, query: ListQuery<'_>) -> Result<Page, Error> {
-        let mut page = self.read_page(&place, &query).await?;
+    async fn list(&self, collection: Collection<'_>, query: ListQuery<'_>) -> Result<Page, Error> {
+        let mut page = self.read_page(&collection, &query).await?;
         if query.start_after.is_none() {
-            page.unreadable = self.shared.unreadable_in(&place)?;
+            page.unreadable = self.shared.unreadable_in(&collection)?;
         }
         Ok(page)
     }
 
-    fn reads_history(&self, place: &Place<'_>, freshness: Freshness) -> bool {
-        let Freshness::Exact(at) = freshness else { return place.mixed };
-        place.mixed || at < self.shared.table(place.info).changed()
+    fn reads_history(&self, collection: &Collection<'_>, freshness: Freshness) -> bool {
+        let Freshness::Exact(at) = freshness else { return collection.mixed };
+        collection.mixed || at < self.shared.table(collection.info).last_changed()
     }
 
     async fn revision(&self, freshness: Freshness) -> Result<Revision, Error> {
-        self.shared.fresh(freshness).await?;
+        self.shared.wait_until_fresh(freshness).await?;
         Ok(self.shared.informer.revision())
     }
 
-    async fn count(&self, place: Place<'_>) -> Result<u64, Error> {
-        Ok(self.shared.table(place.info).count(place.scope, place.namespace))
+    async fn count(&self, collection: Collection<'_>) -> Result<u64, Error> {
+        Ok(self.shared.table(collection.info).count(collection.scope, collection.namespace))
     }
 
     async fn create(
@@ -188,13 +195,17 @@ impl Backend for StoreBackend {
     async fn purge(
         &self,
         cluster: &ClusterName,
-        kept: &Gr,
+        except: &Gr,
         guards: &[Guard],
     ) -> Result<usize, Error> {
-        write::purge(&self.shared, cluster, kept, guards).await
+        write::purge(&self.shared, cluster, except, guards).await
     }
 
-    async fn watch(&self, place: Place<'_>, from: WatchFrom) -> Result<Box<dyn Watch>, Error> {
-        Ok(Box::new(watch::start(&self.shared, place, from).await?))
+    async fn watch(
+        &self,
+        collection: Collection<'_>,
+        from: WatchFrom,
+    ) -> Result<Box<dyn Watch>, Error> {
+        Ok(Box::new(watch::start(&self.shared, collection, from).await?))
     }
 }

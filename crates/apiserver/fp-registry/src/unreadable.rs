@@ -1,5 +1,5 @@
-//! Stored objects that cannot be read (broken, encrypted, of an unknown version): remembered by
-//! key, so that requests for them fail with the reason and somebody can delete them.
+//! Tracks stored objects that are corrupt, encrypted or of an unknown version, so that requests for
+//! them can report the reason and an administrator can delete them.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,25 +9,26 @@ use parking_lot::Mutex;
 
 use crate::Error;
 
-/// How many are remembered. What comes beyond it is logged, and missing in lists.
-const REMEMBERED_MAX: usize = 10_000;
+/// The maximum number of tracked objects. Any others are logged, and omitted from lists without a
+/// warning.
+const TRACKED_MAX: usize = 10_000;
 
 #[derive(Default)]
-pub(crate) struct Unreadable {
-    /// Why, by key.
+pub(crate) struct UnreadableObjects {
+    /// The decoding error for each key.
     rows: Mutex<BTreeMap<Key, String>>,
 }
 
-impl Unreadable {
-    pub fn note(&self, key: &Key, why: String) {
+impl UnreadableObjects {
+    pub fn insert(&self, key: &Key, why: String) {
         let mut rows = self.rows.lock();
-        if rows.len() < REMEMBERED_MAX || rows.contains_key(key) {
+        if rows.len() < TRACKED_MAX || rows.contains_key(key) {
             rows.insert(key.clone(), why);
         }
     }
 
-    /// The key has another value now, or none.
-    pub fn forget(&self, key: &Key) {
+    /// Removes a key that has been overwritten or deleted.
+    pub fn remove(&self, key: &Key) {
         self.rows.lock().remove(key);
     }
 
@@ -39,12 +40,12 @@ impl Unreadable {
         self.rows.lock().len()
     }
 
-    /// Whether there may be unreadable objects that are not remembered.
+    /// Returns whether there may be unreadable objects that are not tracked.
     pub fn is_full(&self) -> bool {
-        self.len() >= REMEMBERED_MAX
+        self.len() >= TRACKED_MAX
     }
 
-    /// Fails if the key is one of them.
+    /// Returns an error if the key is known to be unreadable.
     pub fn check(&self, key: &Key) -> Result<(), Error> {
         match self.rows.lock().get(key) {
             Some(why) => Err(Error::Unreadable { key: key.clone(), why: why.clone() }),
@@ -56,8 +57,8 @@ impl Unreadable {
         self.rows.lock().keys().cloned().collect()
     }
 
-    /// The keys that begin with `prefix`.
-    pub fn under(&self, prefix: &str) -> Vec<Key> {
+    /// Returns the keys that start with `prefix`.
+    pub fn with_prefix(&self, prefix: &str) -> Vec<Key> {
         let rows = self.rows.lock();
         let from = (Bound::Included(prefix), Bound::Unbounded);
         let found = rows.range::<str, _>(from).map(|(key, _)| key);

@@ -1,15 +1,16 @@
-//! A running watch: from the informer's ring, or from the store's log until the ring covers it.
+//! Implements watches. A watch reads from the informer's ring, and falls back to the store's log
+//! while it is too far behind.
 
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use fp_base::{ClusterScope, Revision};
-use fp_informer::{Change, ChangeKind, Cursor, Entry, ObjectKey, STEP_BYTES, Table};
+use fp_informer::{Change, ChangeKind, Cursor, Entry, ObjectKey, Table, WATCH_BATCH_BYTES};
 use fp_schema::ResourceInfo;
 
-use crate::log::Log;
+use crate::log::LogReader;
 use crate::shared::Shared;
-use crate::{Error, Freshness, Place, Step, Watch, WatchFrom, mixed};
+use crate::{Collection, Error, Freshness, Watch, WatchFrom, WatchItem, mixed};
 
 pub(crate) struct StoreWatch {
     shared: Arc<Shared>,
@@ -18,71 +19,76 @@ pub(crate) struct StoreWatch {
     scope: ClusterScope,
     namespace: Option<Box<str>>,
     mixed: bool,
-    /// What exists at the start and has not been returned; `None` when all has.
-    initial: Option<std::vec::IntoIter<Initial>>,
-    source: Source,
+    /// The initial objects that have not been returned yet. `None` once all have been returned.
+    initial: Option<std::vec::IntoIter<InitialObject>>,
+    source: ChangeSource,
 }
 
-/// An object that exists at the start. The watch does not keep it in memory, because its client may
-/// read slowly. If it changes meanwhile, its old state is read from the store's history.
-struct Initial {
+/// An object that existed when the watch started. The reference is weak, so that a slow client does
+/// not pin it in memory. If the entry has been dropped, it is read from the store's history.
+struct InitialObject {
     key: ObjectKey,
     entry: Weak<Entry>,
-    /// The objects of a mixed watch come from several tables, so a key does not identify them.
-    kept: Option<Arc<Entry>>,
+    /// A strong reference for mixed watches. Their objects come from several tables and cannot be
+    /// looked up by key.
+    pinned: Option<Arc<Entry>>,
 }
 
-enum Source {
+enum ChangeSource {
     Ring(Cursor),
-    Log(Log),
+    Log(LogReader),
 }
 
-/// Starts a watch. `Compacted`: the revision to start after is gone from the store's log.
+/// Starts a watch. Fails with `Compacted` if the start revision is no longer in the store's log.
 pub(crate) async fn start(
     shared: &Arc<Shared>,
-    place: Place<'_>,
+    collection: Collection<'_>,
     from: WatchFrom,
 ) -> Result<StoreWatch, Error> {
-    let table = shared.table(place.info);
+    let table = shared.table(collection.info);
     let (initial, source) = match from {
-        // The log alone tells of objects whose definition, and so whose table, comes later.
-        _ if place.mixed => {
+        // Mixed watches always use the log, because new definitions can add tables later.
+        _ if collection.mixed => {
             let (initial, after) = match from {
                 WatchFrom::After(revision) => (None, revision),
                 WatchFrom::Start { fresh } => {
-                    let (entries, at) = mixed::snapshot(shared, &place, fresh).await?;
+                    let (entries, at) = mixed::snapshot(shared, &collection, fresh).await?;
                     (Some(entries), at)
                 }
             };
-            (initial, Source::Log(Log::open(shared, &place, after).await?))
+            (initial, ChangeSource::Log(LogReader::open(shared, &collection, after).await?))
         }
-        WatchFrom::After(revision) => match table.watch(place.scope, place.namespace, revision) {
-            Ok(cursor) => (None, Source::Ring(cursor)),
-            Err(_) => (None, Source::Log(Log::open(shared, &place, revision).await?)),
-        },
+        WatchFrom::After(revision) => {
+            match table.watch(collection.scope, collection.namespace, revision) {
+                Ok(cursor) => (None, ChangeSource::Ring(cursor)),
+                Err(_) => {
+                    (None, ChangeSource::Log(LogReader::open(shared, &collection, revision).await?))
+                }
+            }
+        }
         WatchFrom::Start { fresh } => {
             if fresh {
-                shared.fresh(Freshness::Newest).await?;
+                shared.wait_until_fresh(Freshness::Newest).await?;
             }
-            let (entries, cursor) = table.snapshot(place.scope, place.namespace);
-            (Some(entries), Source::Ring(cursor))
+            let (entries, cursor) = table.snapshot(collection.scope, collection.namespace);
+            (Some(entries), ChangeSource::Ring(cursor))
         }
     };
     let initial = initial.map(|entries| {
-        let initial = entries.into_iter().map(|entry| Initial {
+        let initial = entries.into_iter().map(|entry| InitialObject {
             key: entry.key.clone(),
             entry: Arc::downgrade(&entry),
-            kept: place.mixed.then_some(entry),
+            pinned: collection.mixed.then_some(entry),
         });
         initial.collect::<Vec<_>>()
     });
     Ok(StoreWatch {
         shared: shared.clone(),
         table,
-        info: place.info.clone(),
-        scope: place.scope.clone(),
-        namespace: place.namespace.map(Into::into),
-        mixed: place.mixed,
+        info: collection.info.clone(),
+        scope: collection.scope.clone(),
+        namespace: collection.namespace.map(Into::into),
+        mixed: collection.mixed,
         initial: initial.map(Vec::into_iter),
         source,
     })
@@ -90,95 +96,97 @@ pub(crate) async fn start(
 
 #[async_trait]
 impl Watch for StoreWatch {
-    async fn next(&mut self) -> Result<Vec<Step>, Error> {
+    async fn next(&mut self) -> Result<Vec<WatchItem>, Error> {
         if self.initial.is_some() {
-            return self.initial_steps().await;
+            return self.next_initial_items().await;
         }
         loop {
             let changes = match &mut self.source {
-                Source::Ring(cursor) => {
+                ChangeSource::Ring(cursor) => {
                     cursor.pending().await;
                     match cursor.take() {
                         Ok(changes) => changes,
                         Err(_) => {
                             let after = cursor.delivered();
-                            self.source =
-                                Source::Log(Log::open(&self.shared, &self.place(), after).await?);
-                            // The caller may want to reserve memory first.
+                            self.source = ChangeSource::Log(
+                                LogReader::open(&self.shared, &self.collection(), after).await?,
+                            );
+                            // Give the caller a chance to reserve memory before we read from the
+                            // log.
                             return Ok(Vec::new());
                         }
                     }
                 }
-                Source::Log(log) => {
+                ChangeSource::Log(log) => {
                     let namespace = self.namespace.as_deref();
                     if !self.mixed
                         && let Ok(cursor) = self.table.watch(&self.scope, namespace, log.delivered)
                     {
-                        self.source = Source::Ring(cursor);
+                        self.source = ChangeSource::Ring(cursor);
                         continue;
                     }
                     log.next(&self.shared).await?
                 }
             };
             if !changes.is_empty() {
-                return Ok(changes.into_iter().map(Step::Change).collect());
+                return Ok(changes.into_iter().map(WatchItem::Change).collect());
             }
         }
     }
 
     fn is_behind(&self) -> bool {
-        !self.mixed && self.initial.is_none() && matches!(self.source, Source::Log(_))
+        !self.mixed && self.initial.is_none() && matches!(self.source, ChangeSource::Log(_))
     }
 
     fn delivered(&self) -> Revision {
         match &self.source {
             _ if self.initial.is_some() => Revision::ZERO,
-            Source::Ring(cursor) => cursor.delivered(),
-            Source::Log(log) => log.delivered,
+            ChangeSource::Ring(cursor) => cursor.delivered(),
+            ChangeSource::Log(log) => log.delivered,
         }
     }
 
     fn progress(&mut self) -> Revision {
         match &mut self.source {
-            Source::Ring(cursor) if self.initial.is_none() => cursor.progress(),
+            ChangeSource::Ring(cursor) if self.initial.is_none() => cursor.progress(),
             _ => self.delivered(),
         }
     }
 }
 
 impl StoreWatch {
-    async fn initial_steps(&mut self) -> Result<Vec<Step>, Error> {
+    async fn next_initial_items(&mut self) -> Result<Vec<WatchItem>, Error> {
         let at = match &self.source {
-            Source::Ring(cursor) => cursor.delivered(),
-            Source::Log(log) => log.delivered,
+            ChangeSource::Ring(cursor) => cursor.delivered(),
+            ChangeSource::Log(log) => log.delivered,
         };
         let initial = self.initial.as_ref().map(std::vec::IntoIter::as_slice).unwrap_or_default();
-        let (mut steps, mut n_read, mut bytes) = (Vec::new(), 0, 0);
+        let (mut items, mut n_read, mut bytes) = (Vec::new(), 0, 0);
         for object in initial {
-            if bytes >= STEP_BYTES {
+            if bytes >= WATCH_BATCH_BYTES {
                 break;
             }
             n_read += 1;
-            let entry = match object.kept.clone().or_else(|| object.entry.upgrade()) {
+            let entry = match object.pinned.clone().or_else(|| object.entry.upgrade()) {
                 Some(entry) => Some(entry),
                 None => self.shared.get_at(&self.info, &object.key, at).await?,
             };
             let Some(entry) = entry else { continue };
             bytes += entry.bytes();
-            steps.push(Step::Change(Change { kind: ChangeKind::Added, entry, old: None }));
+            items.push(WatchItem::Change(Change { kind: ChangeKind::Added, entry, old: None }));
         }
-        // Remove them only now: if the caller had stopped waiting, they would be lost.
+        // Consume the objects only after the last await, so that cancellation does not lose them.
         let is_complete = n_read == initial.len();
         self.initial = self.initial.take().filter(|_| !is_complete);
         match &mut self.initial {
-            Some(left) => drop(left.nth(n_read - 1)),
-            None => steps.push(Step::Synced(self.delivered())),
+            Some(remaining) => drop(remaining.nth(n_read - 1)),
+            None => items.push(WatchItem::Synced(self.delivered())),
         }
-        Ok(steps)
+        Ok(items)
     }
 
-    fn place(&self) -> Place<'_> {
-        Place {
+    fn collection(&self) -> Collection<'_> {
+        Collection {
             info: &self.info,
             scope: &self.scope,
             namespace: self.namespace.as_deref(),

@@ -1,4 +1,5 @@
-//! Guarded writes: one transaction each, whose compares carry back what stands in the way.
+//! Guarded writes. Each write is a single transaction, which returns the conflicting rows if a
+//! precondition fails.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,21 +7,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::{ClusterName, ClusterScope, Gr, Revision};
 use fp_informer::{Entry, ObjectKey, Query, TableId};
-use fp_keyspace::{Draft, Encoded, Parts};
+use fp_keyspace::{DraftBody, EncodedObject, KeyParts};
 use fp_object::Object;
 use fp_schema::ResourceInfo;
-use fp_store::{Compare, Key, Life, Op, Outcome, Row, Txn};
+use fp_store::{Compare, Key, Lifetime, Op, Outcome, Row, Txn};
 use futures_util::{TryStreamExt, stream};
 
-use crate::convert::{codec_error, entry, store_error, tombstone};
+use crate::convert::{codec_error, new_entry, store_error, tombstone};
 use crate::shared::Shared;
 use crate::{Error, Guard, ttl_secs};
 
-/// Commits of one object that are under way at the same time.
-const COMMITS_AT_ONCE: usize = 32;
-/// How long a write that is done waits for memory.
-const SETTLE: Duration = Duration::from_secs(3);
-/// How many objects one call of [`purge`] removes. Shutdown waits for running calls.
+/// The number of deletes that [`purge`] runs concurrently.
+const PURGE_CONCURRENCY: usize = 32;
+/// How long a committed write waits for the informer to catch up.
+const INFORMER_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum number of objects deleted per call to [`purge`]. It is limited because shutdown
+/// waits for running calls.
 const PURGED_MAX: usize = 2048;
 
 /// Creates (`expected` is `None`) or updates an object.
@@ -32,25 +34,25 @@ pub(crate) async fn put(
     object: &Object,
     guards: &[Guard],
 ) -> Result<Arc<Entry>, Error> {
-    let write = Write::new(shared, info, key, object)?;
+    let write = PendingPut::new(shared, info, key, object)?;
     let compare = match expected {
-        None => Compare::Absent(write.at.clone()),
-        Some(revision) => Compare::At(write.at.clone(), revision),
+        None => Compare::Absent(write.store_key.clone()),
+        Some(revision) => Compare::At(write.store_key.clone(), revision),
     };
-    let txn = Txn { compares: compares(shared, compare, guards)?, ops: vec![write.op()] };
-    write.announce(shared);
+    let txn = Txn { compares: build_compares(shared, compare, guards)?, ops: vec![write.op()] };
+    write.register(shared);
     match shared.commit(txn).await {
         Ok(Outcome::Committed(revisions)) => {
-            settle(shared, revisions[0]).await;
-            Ok(write.done(shared, revisions[0]))
+            wait_for_informer(shared, revisions[0]).await;
+            Ok(write.committed_entry(shared, revisions[0]))
         }
         Ok(Outcome::Failed(rows)) => {
-            shared.prepared.forget(&write.at, &write.value);
-            Err(refused(shared, rows, expected, guards))
+            shared.prepared.remove(&write.store_key, &write.value);
+            Err(precondition_error(shared, rows, expected, guards))
         }
         Err(error) => {
-            // An unknown outcome may still come back as an event, whose value is then decoded.
-            shared.prepared.forget(&write.at, &write.value);
+            // If the write succeeded after all, the pump will decode the value itself.
+            shared.prepared.remove(&write.store_key, &write.value);
             Err(store_error(error))
         }
     }
@@ -64,25 +66,27 @@ pub(crate) async fn delete(
     expected: Revision,
     guards: &[Guard],
 ) -> Result<Arc<Entry>, Error> {
-    let at = shared.key(info, key)?;
+    let store_key = shared.key(info, key)?;
     let last = match shared.table(info).get(key) {
         Some(entry) if entry.revision == expected => Some(entry),
-        // Memory is behind or ahead; only the store knows the state that is deleted.
-        _ => match shared.store.get(&at, Revision::ZERO).await.map_err(store_error)? {
+        // The informer has a different revision, so read the object from the store.
+        _ => match shared.store.get(&store_key, Revision::ZERO).await.map_err(store_error)? {
             Some(row) if row.revision == expected => Some(shared.decode_row(&row)?),
             Some(row) => return Err(Error::Conflict(Some(shared.decode_row(&row)?))),
             None => return Err(Error::Conflict(None)),
         },
     };
-    let compare = Compare::At(at.clone(), expected);
-    let txn =
-        Txn { compares: compares(shared, compare, guards)?, ops: vec![Op::Delete { key: at }] };
+    let compare = Compare::At(store_key.clone(), expected);
+    let txn = Txn {
+        compares: build_compares(shared, compare, guards)?,
+        ops: vec![Op::Delete { key: store_key }],
+    };
     match shared.commit(txn).await.map_err(store_error)? {
         Outcome::Committed(revisions) => {
-            settle(shared, revisions[0]).await;
+            wait_for_informer(shared, revisions[0]).await;
             tombstone(&last.expect("set above"), revisions[0])
         }
-        Outcome::Failed(rows) => Err(refused(shared, rows, Some(expected), guards)),
+        Outcome::Failed(rows) => Err(precondition_error(shared, rows, Some(expected), guards)),
     }
 }
 
@@ -92,17 +96,17 @@ pub(crate) async fn delete_unreadable(
     info: &ResourceInfo,
     key: &ObjectKey,
 ) -> Result<(), Error> {
-    let at = shared.key(info, key)?;
-    let row = shared.store.get(&at, Revision::ZERO).await.map_err(store_error)?;
+    let store_key = shared.key(info, key)?;
+    let row = shared.store.get(&store_key, Revision::ZERO).await.map_err(store_error)?;
     let row = row.ok_or(Error::NotFound)?;
     if let Ok(entry) = shared.decode_row(&row) {
         return Err(Error::Conflict(Some(entry)));
     }
-    let compares = vec![Compare::At(at.clone(), row.revision)];
-    let txn = Txn { compares, ops: vec![Op::Delete { key: at }] };
+    let compares = vec![Compare::At(store_key.clone(), row.revision)];
+    let txn = Txn { compares, ops: vec![Op::Delete { key: store_key }] };
     match shared.commit(txn).await.map_err(store_error)? {
         Outcome::Committed(revisions) => {
-            settle(shared, revisions[0]).await;
+            wait_for_informer(shared, revisions[0]).await;
             Ok(())
         }
         Outcome::Failed(_) => Err(Error::Conflict(None)),
@@ -113,26 +117,26 @@ pub(crate) async fn delete_unreadable(
 pub(crate) async fn purge(
     shared: &Shared,
     cluster: &ClusterName,
-    kept: &Gr,
+    except: &Gr,
     guards: &[Guard],
 ) -> Result<usize, Error> {
-    let mut left = shared.unreadable.all();
-    left.retain(|key| {
+    let mut remaining = shared.unreadable.all();
+    remaining.retain(|key| {
         shared.layout.split(key).is_some_and(|parts| {
-            let is_kept = *parts.group == *kept.group && *parts.resource == *kept.resource;
-            parts.cluster == *cluster && !is_kept
+            let is_excepted = *parts.group == *except.group && *parts.resource == *except.resource;
+            parts.cluster == *cluster && !is_excepted
         })
     });
     let scope = ClusterScope::One(cluster.clone());
     for table in shared.informer.tables() {
         let TableId { gr, segment } = table.id();
-        if gr == kept {
+        if gr == except {
             continue;
         }
         let all =
             Query { scope: &scope, namespace: None, start_after: None, limit: 0, filter: None };
-        left.extend(table.list(all).entries.iter().map(|entry| {
-            shared.layout.join(&Parts {
+        remaining.extend(table.list(all).entries.iter().map(|entry| {
+            shared.layout.join(&KeyParts {
                 group: &gr.group,
                 resource: &gr.resource,
                 segment: segment.clone(),
@@ -142,95 +146,105 @@ pub(crate) async fn purge(
             })
         }));
     }
-    let n_left = left.len();
-    left.truncate(PURGED_MAX);
+    let n_found = remaining.len();
+    remaining.truncate(PURGED_MAX);
     let purge = |key| purge_one(shared, key, guards);
-    stream::iter(left.into_iter().map(Ok)).try_for_each_concurrent(COMMITS_AT_ONCE, purge).await?;
-    Ok(n_left)
+    stream::iter(remaining.into_iter().map(Ok))
+        .try_for_each_concurrent(PURGE_CONCURRENCY, purge)
+        .await?;
+    Ok(n_found)
 }
 
-/// Removes a key, unless somebody else has changed it meanwhile.
+/// Deletes a key unless it is modified concurrently.
 async fn purge_one(shared: &Shared, key: Key, guards: &[Guard]) -> Result<(), Error> {
     let row = shared.store.get(&key, Revision::ZERO).await.map_err(store_error)?;
     let Some(row) = row else { return Ok(()) };
-    let compares = compares(shared, Compare::At(key.clone(), row.revision), guards)?;
+    let compares = build_compares(shared, Compare::At(key.clone(), row.revision), guards)?;
     match shared.commit(Txn { compares, ops: vec![Op::Delete { key }] }).await {
         Ok(Outcome::Committed(revisions)) => {
-            settle(shared, revisions[0]).await;
+            wait_for_informer(shared, revisions[0]).await;
             Ok(())
         }
-        Ok(Outcome::Failed(rows)) => match refused(shared, rows, Some(row.revision), guards) {
-            Error::Guard => Err(Error::Guard),
-            _ => Ok(()),
-        },
+        Ok(Outcome::Failed(rows)) => {
+            match precondition_error(shared, rows, Some(row.revision), guards) {
+                Error::Guard => Err(Error::Guard),
+                _ => Ok(()),
+            }
+        }
         Err(error) => Err(store_error(error)),
     }
 }
 
-/// Waits until memory shows a write that is durable: whoever is told of a write finds it in every
-/// index that follows the informer (paths, definitions, RBAC). A pump that is away delays the
-/// answer, but does not take it back.
-async fn settle(shared: &Shared, revision: Revision) {
-    let _ = shared.informer.wait_for(revision, SETTLE).await;
+/// Waits until the informer has applied a committed write, so that the client finds it in all
+/// derived indexes (paths, definitions, RBAC). A stalled pump delays the response but does not fail
+/// the write.
+async fn wait_for_informer(shared: &Shared, revision: Revision) {
+    let _ = shared.informer.wait_for(revision, INFORMER_TIMEOUT).await;
 }
 
-/// An object on its way to the store.
-struct Write {
-    at: Key,
+/// An encoded object that is ready to be committed.
+struct PendingPut {
+    store_key: Key,
     key: ObjectKey,
     value: Bytes,
-    draft: Arc<Draft>,
+    draft: Arc<DraftBody>,
     table: Arc<fp_informer::Table>,
-    life: Life,
+    life: Lifetime,
 }
 
-impl Write {
+impl PendingPut {
     fn new(
         shared: &Shared,
         info: &ResourceInfo,
         key: &ObjectKey,
         object: &Object,
     ) -> Result<Self, Error> {
-        let at = shared.key(info, key)?;
-        let Encoded { value, draft } = shared.layout.encode(info, object).map_err(codec_error)?;
-        let key = shared.strings.key(key.cluster.clone(), &key.namespace, &key.name);
+        let store_key = shared.key(info, key)?;
+        let EncodedObject { value, draft } =
+            shared.layout.encode(info, object).map_err(codec_error)?;
+        let key = shared.interner.key(key.cluster.clone(), &key.namespace, &key.name);
         Ok(Self {
-            at,
+            store_key,
             key,
             value,
             draft: Arc::new(draft),
             table: shared.table(info),
-            life: Life::secs(ttl_secs(info)),
+            life: Lifetime::secs(ttl_secs(info)),
         })
     }
 
     fn op(&self) -> Op {
-        Op::Put { key: self.at.clone(), value: self.value.clone(), life: self.life }
+        Op::Put { key: self.store_key.clone(), value: self.value.clone(), lifetime: self.life }
     }
 
-    fn announce(&self, shared: &Shared) {
+    fn register(&self, shared: &Shared) {
         shared.prepared.put(
-            self.at.clone(),
+            self.store_key.clone(),
             self.key.clone(),
             self.value.clone(),
             self.draft.clone(),
         );
     }
 
-    /// The entry at the revision of the commit: the pump's, if it was faster, else ours, which the
-    /// pump will take.
-    fn done(&self, shared: &Shared, revision: Revision) -> Arc<Entry> {
-        if let Some(seen) = self.table.get(&self.key).filter(|seen| seen.revision == revision) {
-            return seen;
+    /// Returns the entry at the committed revision. Reuses the pump's entry if it exists, and
+    /// otherwise builds one for the pump to reuse.
+    fn committed_entry(&self, shared: &Shared, revision: Revision) -> Arc<Entry> {
+        if let Some(cached) = self.table.get(&self.key).filter(|cached| cached.revision == revision)
+        {
+            return cached;
         }
-        let entry = entry(self.key.clone(), self.draft.at(&self.key.cluster, revision), revision);
-        shared.prepared.made(&self.at, &entry, &self.value);
+        let entry = new_entry(
+            self.key.clone(),
+            self.draft.to_served(&self.key.cluster, revision),
+            revision,
+        );
+        shared.prepared.set_entry(&self.store_key, &entry, &self.value);
         entry
     }
 }
 
-/// The write's own compare first, then the guards'.
-fn compares(shared: &Shared, own: Compare, guards: &[Guard]) -> Result<Vec<Compare>, Error> {
+/// Returns the write's own comparison, followed by one for each guard.
+fn build_compares(shared: &Shared, own: Compare, guards: &[Guard]) -> Result<Vec<Compare>, Error> {
     let mut compares = vec![own];
     for guard in guards {
         compares.push(Compare::At(shared.key(&guard.info, &guard.key)?, guard.revision));
@@ -238,9 +252,9 @@ fn compares(shared: &Shared, own: Compare, guards: &[Guard]) -> Result<Vec<Compa
     Ok(compares)
 }
 
-/// Why a transaction was refused, from the rows of its compares. A writer whose guard does not
-/// hold may not learn more.
-fn refused(
+/// Determines from the compared rows why a transaction failed. A failed guard takes precedence over
+/// a conflict.
+fn precondition_error(
     shared: &Shared,
     rows: Vec<Option<Row>>,
     expected: Option<Revision>,

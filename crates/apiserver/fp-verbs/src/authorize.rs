@@ -1,4 +1,4 @@
-//! The errors of authorization.
+//! Builds authorization errors.
 //!
 //! Sources: apiserver's `endpoints/filters/authorization.go`,
 //! `endpoints/handlers/responsewriters/errors.go`.
@@ -6,7 +6,7 @@
 use fp_auth::{Attributes, Verdict};
 use fp_base::url::ResourcePath;
 use fp_object::names;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 
 /// Rejects a name or namespace that no object can have.
 pub(crate) fn check_names(path: &ResourcePath) -> Result<(), Status> {
@@ -14,41 +14,48 @@ pub(crate) fn check_names(path: &ResourcePath) -> Result<(), Status> {
     check_segment("Name", path.name.as_deref())
 }
 
-/// A name must be one segment of a path.
-fn check_segment(what: &str, text: Option<&str>) -> Result<(), Status> {
+/// Checks that a name is a valid path segment.
+fn check_segment(parameter: &str, text: Option<&str>) -> Result<(), Status> {
     let Some(text) = text else { return Ok(()) };
     let errors = names::name_is_path_segment(text, false);
     if errors.is_empty() {
         return Ok(());
     }
-    Err(Status::bad_request(format!("{what} parameter invalid: {text:?}: {}", errors.join(";"))))
+    Err(Status::bad_request(format!(
+        "{parameter} parameter invalid: {text:?}: {}",
+        errors.join(";")
+    )))
 }
 
-/// Kubernetes' 403. The user-given parts are escaped so that they cannot pass for HTML.
-pub fn forbidden(asked: &Attributes<'_>, verdict: &Verdict) -> Status {
-    let user = &asked.user.name;
-    let what = match asked.path {
-        Some(path) => format!("User {user:?} cannot {} path {path:?}", asked.verb),
+/// Builds Kubernetes' 403 error. Client-controlled text is HTML-escaped.
+pub fn forbidden(attributes: &Attributes<'_>, verdict: &Verdict) -> Status {
+    let user = &attributes.user.name;
+    let denial = match attributes.path {
+        Some(path) => format!("User {user:?} cannot {} path {path:?}", attributes.verb),
         None => {
-            let resource = match asked.subresource {
-                "" => asked.resource.to_owned(),
-                sub => format!("{}/{sub}", asked.resource),
+            let resource = match attributes.subresource {
+                "" => attributes.resource.to_owned(),
+                sub => format!("{}/{sub}", attributes.resource),
             };
-            let place = match asked.namespace {
+            let scope = match attributes.namespace {
                 "" => "at the cluster scope".to_owned(),
                 namespace => format!("in the namespace {namespace:?}"),
             };
-            let (verb, group) = (asked.verb, asked.group);
+            let (verb, group) = (attributes.verb, attributes.group);
             format!(
-                "User {user:?} cannot {verb} resource {resource:?} in API group {group:?} {place}"
+                "User {user:?} cannot {verb} resource {resource:?} in API group {group:?} {scope}"
             )
         }
     };
-    let what = what.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let about = About { group: asked.group, resource: asked.resource, name: asked.name };
-    let told = [what.as_str(), &verdict.reason, verdict.hint];
-    let told: Vec<&str> = told.into_iter().filter(|part| !part.is_empty()).collect();
-    Status::forbidden(about, told.join(": "))
+    let denial = denial.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let about = StatusSubject {
+        group: attributes.group,
+        resource: attributes.resource,
+        name: attributes.name,
+    };
+    let parts = [denial.as_str(), &verdict.reason, verdict.hint];
+    let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+    Status::forbidden(about, parts.join(": "))
 }
 
 #[cfg(test)]
@@ -61,14 +68,14 @@ mod tests {
 
     fn check(path: ResourcePath, query: &str, method: Method, want: Expect) {
         let query = fp_base::url::query_pairs(query);
-        let action = Action::of_resource(method, path, &query);
+        let action = Action::for_resource(method, path, &query);
         let user = User { name: "al<i>ce".into(), ..User::default() };
-        let asked = action.attributes(&user, None);
-        want.assert_eq(&forbidden(&asked, &Verdict::no_opinion("access denied")).message);
+        let attributes = action.attributes(&user, None);
+        want.assert_eq(&forbidden(&attributes, &Verdict::no_opinion("access denied")).message);
     }
 
     #[test]
-    fn refusals_are_kubernetes_words() {
+    fn forbidden_messages_match_kubernetes() {
         let configmaps = || ResourcePath {
             version: "v1".into(),
             resource: "configmaps".into(),

@@ -23,7 +23,7 @@ use crate::authorize;
 use crate::report::usage::Meter;
 use crate::report::{self, Report};
 use crate::request::{Action, Request};
-use crate::surface::{Gate, Resolved, Surface};
+use crate::surface::{Gate, Resolution, Surface};
 
 /// nginx's code for a request that the client has cancelled.
 const CANCELLED: u16 = 499;
@@ -34,7 +34,7 @@ const AUDIT_WAIT: Duration = Duration::from_secs(10);
 const AUDIT_WAIT_IF_FAILED: Duration = Duration::from_millis(100);
 
 /// The user of a request that has not been authenticated.
-static NOBODY: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
+static EMPTY_USER: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
 
 pub struct RequestContext {
     /// The audit ID.
@@ -59,19 +59,19 @@ pub struct RequestContext {
 
     /// The authenticated user, before impersonation.
     pub caller: Arc<User>,
-    /// Why authentication has failed, for the log.
-    pub unauthenticated_because: Option<String>,
+    /// The reason why authentication failed, for the log.
+    pub authentication_error: Option<String>,
     /// The user after impersonation.
     pub user: Arc<User>,
     /// How long the request has waited in the queue.
     pub queued: Duration,
     pub meter: Meter,
     pub warnings: Vec<String>,
-    /// The name of the object in a create, which the URL does not have.
+    /// The name of the object being created, which is not part of the URL.
     pub(crate) created_name: Option<String>,
     verdict: Option<Verdict>,
     resource: Option<Arc<ResourceInfo>>,
-    audit: Audit,
+    audit: AuditState,
     code: u16,
     error: Option<Status>,
     /// When the response of a long-running request began.
@@ -89,8 +89,8 @@ pub struct Recheck {
     cluster: Option<ClusterScope>,
 }
 
-enum Audit {
-    NotBegun,
+enum AuditState {
+    NotStarted,
     Open(Record),
     /// The last event has been emitted, or the request is not audited.
     Done,
@@ -123,16 +123,16 @@ impl RequestContext {
             request: Request::default(),
             is_health_check: false,
             is_internal: false,
-            caller: NOBODY.clone(),
-            unauthenticated_because: None,
-            user: NOBODY.clone(),
+            caller: EMPTY_USER.clone(),
+            authentication_error: None,
+            user: EMPTY_USER.clone(),
             queued: Duration::ZERO,
             meter: Meter::default(),
             warnings: Vec::new(),
             created_name: None,
             verdict: None,
             resource: None,
-            audit: Audit::NotBegun,
+            audit: AuditState::NotStarted,
             code: CANCELLED,
             error: None,
             streaming_since: None,
@@ -144,13 +144,16 @@ impl RequestContext {
         self.caller = caller;
     }
 
-    /// The user whose limits apply. A caller may impersonate any number of users, so the caller
-    /// pays. A member of `system:masters` can be a proxy, whose users pay for themselves.
+    /// Returns the user whose limits apply to this request.
+    ///
+    /// This is normally the caller, who could otherwise evade the limits by impersonating many
+    /// users. A member of `system:masters` can be a proxy, so its requests are charged to the
+    /// impersonated user.
     pub fn payer(&self) -> &User {
         if self.caller.is_master() { &self.user } else { &self.caller }
     }
 
-    /// The user that admission and the verbs see. A virtual workspace can choose another one.
+    /// Returns the user that admission and the verbs see. A virtual workspace can override it.
     pub fn acting_user(&self) -> &Arc<User> {
         self.verdict.as_ref().and_then(|verdict| verdict.acts_as.as_ref()).unwrap_or(&self.user)
     }
@@ -163,7 +166,7 @@ impl RequestContext {
     /// Emits the `RequestReceived` event.
     pub fn begin_audit(&mut self) -> Receipt {
         self.open_record();
-        let Audit::Open(record) = &self.audit else { return Receipt::default() };
+        let AuditState::Open(record) = &self.audit else { return Receipt::default() };
         record.emit(Stage::RequestReceived, &self.attributes())
     }
 
@@ -178,10 +181,10 @@ impl RequestContext {
         Ok(())
     }
 
-    /// Asks the surface whether the user may make the request.
+    /// Authorizes the request with the surface's gate or authorizer.
     ///
     /// # Errors
-    /// Kubernetes' 403, or 400 for a name that no object can have.
+    /// 403 if the request is denied, or 400 if its name or namespace is invalid.
     pub async fn authorize(&mut self) -> Result<Authorized, Status> {
         if let Action::Resource { path, .. } = &self.action {
             authorize::check_names(path)?;
@@ -198,14 +201,16 @@ impl RequestContext {
         }
     }
 
-    /// Access through a gate is temporary, so a watch asks again before it sends anything.
+    /// Returns a handle for repeating the gate's check. A gate can revoke access, so a watch checks
+    /// again before it sends events.
     pub fn recheck(&self) -> Option<Box<Recheck>> {
         let gate = self.surface.gate.clone()?;
         let (user, cluster) = (self.user.clone(), self.cluster.clone());
         Some(Box::new(Recheck { gate, action: self.action.clone(), user, cluster }))
     }
 
-    /// The definition of the requested resource. It is resolved once, so all steps see the same one.
+    /// Returns the definition of the requested resource. It is only resolved once, so all steps see
+    /// the same definition.
     pub fn resource(&mut self) -> Result<Arc<ResourceInfo>, Status> {
         if let Some(info) = &self.resource {
             return Ok(info.clone());
@@ -215,9 +220,9 @@ impl RequestContext {
         };
         let (identity, partial) = (path.identity.as_deref(), self.request.partial);
         match self.surface.resolver.resolve(scope, &path.group, &path.resource, identity, partial) {
-            Resolved::Found(info) => Ok(self.resource.insert(info).clone()),
-            Resolved::Unknown => Err(Status::no_such_resource()),
-            Resolved::Unavailable(why) => Err(Status::unavailable(why)),
+            Resolution::Found(info) => Ok(self.resource.insert(info).clone()),
+            Resolution::Unknown => Err(Status::no_such_resource()),
+            Resolution::Unavailable(why) => Err(Status::unavailable(why)),
         }
     }
 
@@ -251,22 +256,23 @@ impl RequestContext {
         }
     }
 
-    /// The audit record, if the policy asks for at least this level.
+    /// Returns the audit record if the request is audited at this level or higher.
     pub(crate) fn audit_at(&mut self, level: Level) -> Option<&mut Record> {
         match &mut self.audit {
-            Audit::Open(record) if record.level() >= level => Some(record),
+            AuditState::Open(record) if record.level() >= level => Some(record),
             _ => None,
         }
     }
 
-    /// A stalled audit backend must not cost the server its leader lease or its liveness.
+    /// Internal writes and health checks never wait, so that a stalled audit backend cannot cost
+    /// the server its leader lease or fail its liveness probe.
     fn waits_for_audit(&self) -> bool {
         !self.is_internal && !self.is_health_check
     }
 
     fn open_record(&mut self) {
-        if matches!(self.audit, Audit::NotBegun) {
-            self.audit = self.new_record().map_or(Audit::Done, Audit::Open);
+        if matches!(self.audit, AuditState::NotStarted) {
+            self.audit = self.new_record().map_or(AuditState::Done, AuditState::Open);
         }
     }
 
@@ -296,7 +302,8 @@ impl RequestContext {
 
     fn emit_outcome(&mut self, stage: Stage) -> Receipt {
         self.open_record();
-        let Audit::Open(mut record) = std::mem::replace(&mut self.audit, Audit::Done) else {
+        let AuditState::Open(mut record) = std::mem::replace(&mut self.audit, AuditState::Done)
+        else {
             return Receipt::default();
         };
         if self.streaming_since.is_none() {
@@ -313,11 +320,11 @@ impl RequestContext {
             }
         }
         // Kubernetes records a failed authentication as a single `ResponseStarted` event.
-        let named =
+        let event_stage =
             if self.code == 401 && self.error.is_some() { Stage::ResponseStarted } else { stage };
-        let receipt = record.emit(named, &self.attributes());
+        let receipt = record.emit(event_stage, &self.attributes());
         if stage == Stage::ResponseStarted {
-            self.audit = Audit::Open(record);
+            self.audit = AuditState::Open(record);
         }
         receipt
     }
@@ -340,7 +347,7 @@ impl Drop for RequestContext {
             resource: self.resource.as_deref(),
             denied_because: denial
                 .map(|check| &*check.reason)
-                .or(self.unauthenticated_because.as_deref()),
+                .or(self.authentication_error.as_deref()),
             code: self.code,
             error: self.error.as_ref(),
             queued: self.queued,
@@ -351,7 +358,7 @@ impl Drop for RequestContext {
         // Controllers log their own failures, and have their own metrics.
         if !self.is_internal {
             report.log(self.is_health_check);
-            report.count();
+            report.record_metrics();
         }
     }
 }

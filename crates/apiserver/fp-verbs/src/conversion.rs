@@ -1,10 +1,10 @@
-//! Objects between the versions of a custom resource: by name alone, by a function of ours, or by
-//! the CRD's webhook (apiextensions `apiserver/conversion`).
+//! Converts custom resources between versions by rewriting `apiVersion`, calling a built-in
+//! function, or calling the CRD's webhook (apiextensions' `apiserver/conversion`).
 //!
-//! What a webhook sends back is checked before anyone sees it: it may change what an object says,
-//! not which one it is.
+//! Webhook responses are validated before use. A webhook may change an object's content but not its
+//! identity.
 
-pub mod memo;
+pub mod cache;
 mod review;
 
 use std::sync::Arc;
@@ -13,129 +13,135 @@ use fp_object::meta::Meta;
 use fp_object::status::{Reason, Status};
 use fp_object::{Object, Value, json, uid};
 use fp_schema::resource::Webhook;
-use fp_schema::{Convert, ResourceInfo, VersionInfo};
+use fp_schema::{Converter, ResourceInfo, VersionInfo};
 use futures_util::FutureExt;
 
-use crate::outbound::Outbound;
+use crate::webhook_client::WebhookClient;
 use review::Review;
 
-/// What the objects of one review weigh at most, before it is closed.
+/// A ConversionReview takes no further objects once it reaches this size.
 const REVIEW_BYTES_MAX: usize = 4 << 20;
 
-/// The objects, each of any version of the resource, in version `to`, pruned by its schema.
+/// Converts objects from any version to version `to`, and prunes them with that version's schema.
 pub async fn to_version(
-    outbound: &Outbound,
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     mut objects: Vec<Object>,
     to: &VersionInfo,
 ) -> Result<Vec<Object>, Status> {
-    let wanted = info.api_version(&to.name);
-    let foreign: Vec<usize> =
-        (0..objects.len()).filter(|at| objects[*at].api_version() != wanted).collect();
-    for at in &foreign {
-        check_version(info, objects[*at].api_version())?;
+    let desired = info.api_version(&to.name);
+    let to_convert: Vec<usize> =
+        (0..objects.len()).filter(|index| objects[*index].api_version() != desired).collect();
+    for index in &to_convert {
+        check_version(info, objects[*index].api_version())?;
     }
     match &info.convert {
         None => {
-            for at in &foreign {
-                objects[*at].insert("apiVersion".into(), wanted.as_str().into());
+            for index in &to_convert {
+                objects[*index].insert("apiVersion".into(), desired.as_str().into());
             }
         }
-        Some(Convert::Function(convert)) => {
-            for at in &foreign {
-                let object = &mut objects[*at];
+        Some(Converter::Function(convert)) => {
+            for index in &to_convert {
+                let object = &mut objects[*index];
                 let from = version_of(object.api_version()).to_owned();
                 convert(object, &from, &to.name).map_err(|e| {
                     Status::internal(format_args!("conversion of {} to {}: {e}", info.gr, to.name))
                 })?;
-                object.insert("apiVersion".into(), wanted.as_str().into());
+                object.insert("apiVersion".into(), desired.as_str().into());
             }
         }
-        Some(Convert::Webhook(webhook)) => {
-            let taken = foreign.iter().map(|at| std::mem::take(&mut objects[*at])).collect();
-            let converted = by_webhook(outbound, info, webhook, taken, &wanted).await?;
-            for (at, object) in foreign.iter().zip(converted) {
-                objects[*at] = object;
+        Some(Converter::Webhook(webhook)) => {
+            let taken =
+                to_convert.iter().map(|index| std::mem::take(&mut objects[*index])).collect();
+            let converted =
+                convert_with_webhook(webhook_client, info, webhook, taken, &desired).await?;
+            for (index, object) in to_convert.iter().zip(converted) {
+                objects[*index] = object;
             }
         }
     }
     if let Some(schema) = &to.schema {
-        for at in foreign {
-            let _ = schema.decode(&mut objects[at], false, true);
+        for index in to_convert {
+            let _ = schema.decode(&mut objects[index], false, true);
         }
     }
     Ok(objects)
 }
 
-/// One object in version `to`, for a caller that cannot wait. `None`: a webhook must be asked.
-pub fn at_once(
-    outbound: &Outbound,
+/// Converts an object synchronously. Returns `None` if the resource uses a webhook.
+pub fn try_convert_sync(
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     object: Object,
     to: &VersionInfo,
 ) -> Option<Result<Object, Status>> {
-    if matches!(info.convert, Some(Convert::Webhook(_))) {
+    if matches!(info.convert, Some(Converter::Webhook(_))) {
         return None;
     }
-    one(outbound, info, object, to).now_or_never()
+    convert_one(webhook_client, info, object, to).now_or_never()
 }
 
-/// One object in version `to`.
-pub async fn one(
-    outbound: &Outbound,
+/// Converts a single object to version `to`.
+pub async fn convert_one(
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     object: Object,
     to: &VersionInfo,
 ) -> Result<Object, Status> {
-    let converted = to_version(outbound, info, vec![object], to).await;
-    Ok(converted?.pop().expect("as many come back as were given"))
+    let converted = to_version(webhook_client, info, vec![object], to).await;
+    Ok(converted?.pop().expect("conversion returns one object per input"))
 }
 
-/// The version within `group/version`.
+/// Extracts the version from `group/version`.
 pub fn version_of(api_version: &str) -> &str {
     api_version.rsplit_once('/').map_or(api_version, |(_, version)| version)
 }
 
-/// A stored object may be of a version that its definition no longer has.
+/// Rejects a stored object whose version has been removed from its definition.
 fn check_version(info: &ResourceInfo, api_version: &str) -> Result<(), Status> {
     let version = version_of(api_version);
     if info.version(version).is_some() && info.api_version(version) == api_version {
         return Ok(());
     }
-    Err(failed(format!("request to convert CR from an invalid group/version: {api_version}")))
+    Err(conversion_error(format!(
+        "request to convert CR from an invalid group/version: {api_version}"
+    )))
 }
 
-/// An error that is no Status of its own, as Kubernetes answers it.
-fn failed(message: String) -> Status {
+/// Builds a 500 without a reason, as Kubernetes does for a plain Go error.
+fn conversion_error(message: String) -> Status {
     Status::new(500, Reason::Unknown, message)
 }
 
-async fn by_webhook(
-    outbound: &Outbound,
+async fn convert_with_webhook(
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     webhook: &Arc<Webhook>,
     objects: Vec<Object>,
     to: &str,
 ) -> Result<Vec<Object>, Status> {
     let Some(version) = webhook.review_version else {
-        return Err(failed("no supported conversion review versions".to_owned()));
+        return Err(conversion_error("no supported conversion review versions".to_owned()));
     };
     let mut converted = Vec::with_capacity(objects.len());
     for batch in batches(objects) {
         let subject = format!("{}, Kind={}", batch[0].api_version(), info.kind);
         let review = Review { version, uid: uid::new(), to };
         let body = json::to_vec(&review.request(&batch));
-        let answer = outbound(webhook.clone(), body.into()).await;
-        let answer = answer.and_then(|reply| review.answer(reply.code, &reply.body));
-        let answered: Vec<Value> = answer
-            .map_err(|why| failed(format!("conversion webhook for {subject} failed: {why}")))?;
-        let told = |why: String| failed(format!("conversion webhook for {subject} {why}"));
-        converted.extend(review.accept(batch, answered).map_err(told)?);
+        let response = webhook_client(webhook.clone(), body.into()).await;
+        let response = response.and_then(|reply| review.parse_response(reply.code, &reply.body));
+        let returned: Vec<Value> = response.map_err(|why| {
+            conversion_error(format!("conversion webhook for {subject} failed: {why}"))
+        })?;
+        let invalid_response =
+            |why: String| conversion_error(format!("conversion webhook for {subject} {why}"));
+        converted.extend(review.validate_objects(batch, returned).map_err(invalid_response)?);
     }
     Ok(converted)
 }
 
-/// The objects in runs of about [`REVIEW_BYTES_MAX`], at least one in each.
+/// Splits the objects into non-empty batches of about [`REVIEW_BYTES_MAX`].
 fn batches(objects: Vec<Object>) -> Vec<Vec<Object>> {
     let mut out: Vec<Vec<Object>> = Vec::new();
     let mut n_bytes = REVIEW_BYTES_MAX;

@@ -1,23 +1,27 @@
-//! The verbs over a [`Surface`]: create, update, patch, delete, deletecollection, get, list, watch,
-//! subresources, reviews; and [`LocalClient`] for callers in the process.
+//! Implements the Kubernetes verbs on top of a [`Surface`]: create, update, patch, delete,
+//! deletecollection, get, list and watch, as well as subresources and reviews. In-process callers
+//! use [`LocalClient`].
 //!
-//! Invariants: every write of the program comes through here; there is one retry loop,
-//! `rounds`; which error becomes which `Status` is decided in [`status`].
-//! Deliberately absent: hyper, SQL, what a Workspace is.
+//! Invariants:
+//! - Every write in the server goes through this crate.
+//! - `retry` contains the only conflict retry loop.
+//! - Only [`status`] converts registry errors into a `Status`.
+//!
+//! This crate is independent of hyper, SQL and the Workspace type.
 
 pub mod context;
 pub mod limits;
-pub mod outbound;
 pub mod read;
 pub mod request;
 pub mod response;
 pub mod surface;
+pub mod webhook_client;
 
 mod serve;
 
 pub mod authorize;
 pub mod report;
-mod target;
+mod resolved_request;
 
 mod conversion;
 pub mod view;
@@ -34,4 +38,4 @@ pub use context::RequestContext;
 pub use local::LocalClient;
 pub use report::ALL_REQUESTS;
 pub use serve::serve;
-pub use surface::{Directory, Located, Resolved, Resolver, Surface};
+pub use surface::{ClusterLocation, Directory, Resolution, Resolver, Surface};

@@ -1,8 +1,8 @@
-//! Verbs for callers in the process: controllers, bootstrap.
+//! A client for in-process callers such as controllers and bootstrap.
 //!
-//! The same pipeline as HTTP's, without its authorization: such a caller is the server itself.
-//! Admission still sees the user, and writes are traced and audited.
-//! Objects are given and taken in the version of the [`Gvr`].
+//! It uses the same pipeline as HTTP requests but skips authorization, because the caller is the
+//! server itself. Admission still sees the user, and writes are traced and audited. Objects are
+//! passed and returned in the version of the [`Gvr`].
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -17,28 +17,28 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_registry::{Freshness, Guard, ListQuery};
-use fp_schema::{ResourceInfo, Sub, VersionInfo};
+use fp_schema::{ResourceInfo, Subresource, VersionInfo};
 use tracing::Instrument;
 
 use crate::context::{self, RequestContext};
 use crate::limits::fairness::pacing::Pacer;
-use crate::request::body::{self, Expected};
+use crate::request::body::{self, ExpectedType};
 use crate::request::options::{DeleteOptions, Propagation};
 use crate::request::{Action, Verb};
+use crate::resolved_request::ResolvedRequest;
 use crate::status::{about, from_registry};
-use crate::surface::{Resolved, Surface};
-use crate::target::Target;
-use crate::view::{self, Content};
-use crate::write::delete::{self, Gone};
+use crate::surface::{Resolution, Surface};
+use crate::view::{self, ObjectBody};
+use crate::write::delete::{self, DeleteOutcome};
 use crate::write::fields::Author;
-use crate::write::steps::{Stored, Write};
-use crate::write::update::{self, Change, Replace};
+use crate::write::steps::{ResultObject, WriteContext};
+use crate::write::update::{self, Replace, Updater};
 use crate::write::{create, metadata};
 
-/// Who manages the fields that the server itself writes: as what kcp's clients call themselves.
+/// The field manager for the server's own writes. kcp's internal clients use the same name.
 const MANAGER: &str = "kcp";
 
-/// A caller in the process.
+/// A client that calls the verbs directly, without HTTP.
 #[derive(Clone)]
 pub struct LocalClient {
     surface: Arc<Surface>,
@@ -46,16 +46,16 @@ pub struct LocalClient {
     guards: Arc<[Guard]>,
 }
 
-/// What must hold for a delete.
+/// The preconditions of a delete.
 #[derive(Clone, Debug, Default)]
 pub struct Preconditions {
     pub uid: Option<String>,
     pub resource_version: Option<String>,
 }
 
-/// Where one object lives.
+/// Identifies an object.
 #[derive(Clone, Copy)]
-pub struct At<'a> {
+pub struct ObjectRef<'a> {
     pub cluster: &'a ClusterName,
     pub gvr: &'a Gvr,
     /// Empty for cluster-scoped resources.
@@ -68,68 +68,87 @@ impl LocalClient {
         Self { surface, user, guards: Arc::new([]) }
     }
 
-    /// The same client, whose every write also asks that these hold (a controller's epoch).
+    /// Returns a client whose writes only succeed while `guards` hold. Controllers use this with
+    /// the leader's epoch.
     pub fn guarded(&self, guards: Vec<Guard>) -> Self {
         Self { guards: guards.into(), ..self.clone() }
     }
 
-    /// The same client, which writes only while the object at `at` has this revision.
-    pub fn while_unchanged(&self, at: At<'_>, revision: Revision) -> Result<Self, Status> {
-        let key = fp_registry::key(at.cluster, at.namespace, at.name);
-        Ok(self.guarded(vec![Guard { info: self.found(at)?, key, revision }]))
+    /// Returns a client whose writes only succeed while the given object still has this revision.
+    pub fn while_unchanged(
+        &self,
+        object_ref: ObjectRef<'_>,
+        revision: Revision,
+    ) -> Result<Self, Status> {
+        let key = fp_registry::key(object_ref.cluster, object_ref.namespace, object_ref.name);
+        Ok(self.guarded(vec![Guard { info: self.resolve_ref(object_ref)?, key, revision }]))
     }
 
     pub fn surface(&self) -> &Surface {
         &self.surface
     }
 
-    /// The resource as a cluster (or all) sees it.
+    /// Resolves a resource in one cluster or across all clusters.
     pub fn resolve(&self, scope: &ClusterScope, gvr: &Gvr) -> Result<Arc<ResourceInfo>, Status> {
         match self.surface.resolver.resolve(scope, &gvr.group, &gvr.resource, None, false) {
-            Resolved::Found(info) if info.version(&gvr.version).is_some() => Ok(info),
-            Resolved::Found(_) | Resolved::Unknown => Err(Status::no_such_resource()),
-            Resolved::Unavailable(why) => Err(Status::unavailable(why)),
+            Resolution::Found(info) if info.version(&gvr.version).is_some() => Ok(info),
+            Resolution::Found(_) | Resolution::Unknown => Err(Status::no_such_resource()),
+            Resolution::Unavailable(why) => Err(Status::unavailable(why)),
         }
     }
 
-    /// The resource of an object's place.
-    fn found(&self, at: At<'_>) -> Result<Arc<ResourceInfo>, Status> {
-        self.resolve(&ClusterScope::One(at.cluster.clone()), at.gvr)
+    /// Resolves the resource of an object reference.
+    fn resolve_ref(&self, object_ref: ObjectRef<'_>) -> Result<Arc<ResourceInfo>, Status> {
+        self.resolve(&ClusterScope::One(object_ref.cluster.clone()), object_ref.gvr)
     }
 
-    /// Makes the schemas of a resource ready for use.
-    async fn compile(&self, at: At<'_>, info: &Arc<ResourceInfo>) -> Result<(), Status> {
-        self.surface.pool.compile(&ClusterScope::One(at.cluster.clone()), info).await
+    /// Compiles a resource's schemas if necessary.
+    async fn compile(
+        &self,
+        object_ref: ObjectRef<'_>,
+        info: &Arc<ResourceInfo>,
+    ) -> Result<(), Status> {
+        self.surface.pool.compile(&ClusterScope::One(object_ref.cluster.clone()), info).await
     }
 
-    /// The newest state of one object, in the stored version.
-    pub async fn get(&self, at: At<'_>) -> Result<Arc<Entry>, Status> {
-        self.get_at(at, Freshness::Newest).await
+    /// Returns the latest state of an object, in its stored version.
+    pub async fn get(&self, object_ref: ObjectRef<'_>) -> Result<Arc<Entry>, Status> {
+        self.get_with_freshness(object_ref, Freshness::Newest).await
     }
 
-    /// The same object from memory, without waiting for the store.
-    pub async fn get_known(&self, at: At<'_>) -> Result<Arc<Entry>, Status> {
-        self.get_at(at, Freshness::Any).await
+    /// Returns an object from the informer without waiting for it to catch up with the store.
+    pub async fn get_cached(&self, object_ref: ObjectRef<'_>) -> Result<Arc<Entry>, Status> {
+        self.get_with_freshness(object_ref, Freshness::Any).await
     }
 
-    async fn get_at(&self, at: At<'_>, freshness: Freshness) -> Result<Arc<Entry>, Status> {
-        let info = self.found(at)?;
-        let key = fp_registry::key(at.cluster, at.namespace, at.name);
+    async fn get_with_freshness(
+        &self,
+        object_ref: ObjectRef<'_>,
+        freshness: Freshness,
+    ) -> Result<Arc<Entry>, Status> {
+        let info = self.resolve_ref(object_ref)?;
+        let key = fp_registry::key(object_ref.cluster, object_ref.namespace, object_ref.name);
         let found = self.surface.backend.get(&info, &key, freshness).await;
         found
-            .map_err(|e| from_registry(&e, about(&info, at.name)))?
-            .ok_or_else(|| Status::not_found(about(&info, at.name)))
+            .map_err(|e| from_registry(&e, about(&info, object_ref.name)))?
+            .ok_or_else(|| Status::not_found(about(&info, object_ref.name)))
     }
 
-    /// The newest state of one object, in the version of its [`Gvr`].
-    pub async fn get_object(&self, at: At<'_>) -> Result<Object, Status> {
-        let info = self.found(at)?;
-        self.compile(at, &info).await?;
-        let entry = self.get(at).await?;
-        view::in_version(&self.surface.outbound, &info, served(&info, at.gvr)?, &entry).await
+    /// Returns the latest state of an object, converted to the version of its [`Gvr`].
+    pub async fn get_object(&self, object_ref: ObjectRef<'_>) -> Result<Object, Status> {
+        let info = self.resolve_ref(object_ref)?;
+        self.compile(object_ref, &info).await?;
+        let entry = self.get(object_ref).await?;
+        view::in_version(
+            &self.surface.webhook_client,
+            &info,
+            version_info(&info, object_ref.gvr)?,
+            &entry,
+        )
+        .await
     }
 
-    /// Everything of a resource, at least as new as the call, in the stored version.
+    /// Lists the latest state of a resource's objects, in their stored versions.
     pub async fn list(
         &self,
         scope: &ClusterScope,
@@ -137,15 +156,15 @@ impl LocalClient {
         namespace: Option<&str>,
     ) -> Result<Vec<Arc<Entry>>, Status> {
         let info = self.resolve(scope, gvr)?;
-        let place = fp_registry::Place { info: &info, scope, namespace, mixed: false };
+        let collection = fp_registry::Collection { info: &info, scope, namespace, mixed: false };
         let query =
             ListQuery { freshness: Freshness::Newest, start_after: None, limit: 0, filter: None };
-        let page = self.surface.backend.list(place, query).await;
+        let page = self.surface.backend.list(collection, query).await;
         Ok(page.map_err(|e| from_registry(&e, about(&info, "")))?.entries)
     }
 
-    /// Creates the object in the namespace that it names. A custom resource keeps the status that
-    /// it comes with.
+    /// Creates an object in the namespace given by its metadata. The status of a custom resource is
+    /// stored too.
     pub async fn create(
         &self,
         cluster: &ClusterName,
@@ -153,29 +172,37 @@ impl LocalClient {
         mut object: Object,
     ) -> Result<Object, Status> {
         let (namespace, name) = (object.namespace().to_owned(), object.name().to_owned());
-        let at = At { cluster, gvr, namespace: &namespace, name: &name };
+        let object_ref = ObjectRef { cluster, gvr, namespace: &namespace, name: &name };
         let scope = ClusterScope::One(cluster.clone());
         let info = self.resolve(&scope, gvr)?;
-        self.compile(at, &info).await?;
-        let mut unheard = Vec::new();
-        let mut write = self.write(&scope, &info, at, Sub::Whole, &mut unheard)?;
-        settle(&info, write.target.version, &mut object)?;
-        let context = self.begin(Verb::Create, at, Sub::Main, || Some(object.clone().into()));
+        self.compile(object_ref, &info).await?;
+        let mut ignored_warnings = Vec::new();
+        let mut write = self.write_context(
+            &scope,
+            &info,
+            object_ref,
+            Subresource::MainAndStatus,
+            &mut ignored_warnings,
+        )?;
+        normalize(&info, write.target.version, &mut object)?;
+        let context = self.begin_request(Verb::Create, object_ref, Subresource::Main, || {
+            Some(object.clone().into())
+        });
         let work = pin!(async {
             let stored = create::run(&mut write, object).await?;
-            content(&write, stored).await
+            response_object(&write, stored).await
         });
         run(context, work, |created| Some(created)).await
     }
 
-    /// Replaces the object; its resourceVersion decides as for any client.
+    /// Replaces the object. Its resourceVersion is checked as for any other client.
     pub async fn update(
         &self,
         cluster: &ClusterName,
         gvr: &Gvr,
         object: Object,
     ) -> Result<Object, Status> {
-        self.replace(cluster, gvr, object, Sub::Main).await
+        self.replace(cluster, gvr, object, Subresource::Main).await
     }
 
     /// Replaces the object's status.
@@ -185,12 +212,12 @@ impl LocalClient {
         gvr: &Gvr,
         object: Object,
     ) -> Result<Object, Status> {
-        self.replace(cluster, gvr, object, Sub::Status).await
+        self.replace(cluster, gvr, object, Subresource::Status).await
     }
 
-    /// Replaces the main part and the status: in one write, but for a built-in, whose strategy
-    /// knows no such.
-    pub async fn update_whole(
+    /// Replaces both the object and its status. This takes one write for a custom resource, and two
+    /// for a built-in, whose strategy does not support a combined update.
+    pub async fn update_with_status(
         &self,
         cluster: &ClusterName,
         gvr: &Gvr,
@@ -198,7 +225,7 @@ impl LocalClient {
     ) -> Result<Object, Status> {
         let info = self.resolve(&ClusterScope::One(cluster.clone()), gvr)?;
         if info.strategy.is_none() {
-            return self.replace(cluster, gvr, object, Sub::Whole).await;
+            return self.replace(cluster, gvr, object, Subresource::MainAndStatus).await;
         }
         let status = object.get("status").cloned().unwrap_or_default();
         let mut written = self.update(cluster, gvr, object).await?;
@@ -206,108 +233,135 @@ impl LocalClient {
         self.update_status(cluster, gvr, written).await
     }
 
-    /// Replaces a subresource's part of the object: `finalize` of a namespace, ...
+    /// Updates the object through a subresource, such as a namespace's `finalize`.
     pub async fn replace(
         &self,
         cluster: &ClusterName,
         gvr: &Gvr,
         mut object: Object,
-        sub: Sub,
+        sub: Subresource,
     ) -> Result<Object, Status> {
         let (namespace, name) = (object.namespace().to_owned(), object.name().to_owned());
-        let at = At { cluster, gvr, namespace: &namespace, name: &name };
-        let info = self.found(at)?;
-        self.compile(at, &info).await?;
-        settle(&info, served(&info, gvr)?, &mut object)?;
-        let context = self.begin(Verb::Update, at, sub, || Some(object.clone().into()));
+        let object_ref = ObjectRef { cluster, gvr, namespace: &namespace, name: &name };
+        let info = self.resolve_ref(object_ref)?;
+        self.compile(object_ref, &info).await?;
+        normalize(&info, version_info(&info, gvr)?, &mut object)?;
+        let context =
+            self.begin_request(Verb::Update, object_ref, sub, || Some(object.clone().into()));
         let change = &mut Replace::new(object);
-        run(context, pin!(self.change(&info, at, sub, change)), |updated| Some(updated)).await
+        run(context, pin!(self.change(&info, object_ref, sub, change)), |updated| Some(updated))
+            .await
     }
 
-    /// Applies a JSON merge patch to the newest object.
-    pub async fn merge(&self, at: At<'_>, sub: Sub, patch: &Value) -> Result<Object, Status> {
-        let body = serde_json::to_vec(patch).expect("a JSON value is JSON");
-        let (info, change) = (self.found(at)?, &mut Merge(body));
-        let context = self.begin(Verb::Patch, at, sub, || Some(patch.clone()));
-        run(context, pin!(self.change(&info, at, sub, change)), |patched| Some(patched)).await
+    /// Applies a JSON merge patch to the latest state of the object.
+    pub async fn merge(
+        &self,
+        object_ref: ObjectRef<'_>,
+        sub: Subresource,
+        patch: &Value,
+    ) -> Result<Object, Status> {
+        let body = serde_json::to_vec(patch).expect("a JSON value always serializes");
+        let (info, change) = (self.resolve_ref(object_ref)?, &mut MergePatch(body));
+        let context = self.begin_request(Verb::Patch, object_ref, sub, || Some(patch.clone()));
+        run(context, pin!(self.change(&info, object_ref, sub, change)), |patched| Some(patched))
+            .await
     }
 
     async fn change(
         &self,
         info: &Arc<ResourceInfo>,
-        at: At<'_>,
-        sub: Sub,
-        change: &mut dyn Change,
+        object_ref: ObjectRef<'_>,
+        sub: Subresource,
+        change: &mut dyn Updater,
     ) -> Result<Object, Status> {
-        self.compile(at, info).await?;
-        let scope = ClusterScope::One(at.cluster.clone());
-        let mut unheard = Vec::new();
-        let mut write = self.write(&scope, info, at, sub, &mut unheard)?;
-        let done = update::run(&mut write, change).await?;
-        content(&write, done.stored).await
+        self.compile(object_ref, info).await?;
+        let scope = ClusterScope::One(object_ref.cluster.clone());
+        let mut ignored_warnings = Vec::new();
+        let mut write = self.write_context(&scope, info, object_ref, sub, &mut ignored_warnings)?;
+        let outcome = update::run(&mut write, change).await?;
+        response_object(&write, outcome.stored).await
     }
 
     /// Deletes the object, or marks it as being deleted.
-    pub async fn delete(&self, at: At<'_>, preconditions: Preconditions) -> Result<Gone, Status> {
-        self.delete_with(at, preconditions, None).await
+    pub async fn delete(
+        &self,
+        object_ref: ObjectRef<'_>,
+        preconditions: Preconditions,
+    ) -> Result<DeleteOutcome, Status> {
+        self.delete_with(object_ref, preconditions, None).await
     }
 
-    /// The same, saying what is to become of what the object owns.
+    /// Like [`LocalClient::delete`], with a propagation policy for the object's dependents.
     pub async fn delete_with(
         &self,
-        at: At<'_>,
+        object_ref: ObjectRef<'_>,
         preconditions: Preconditions,
         propagation: Option<Propagation>,
-    ) -> Result<Gone, Status> {
-        let (scope, info) = (ClusterScope::One(at.cluster.clone()), self.found(at)?);
-        let mut unheard = Vec::new();
-        let mut write = self.write(&scope, &info, at, Sub::Main, &mut unheard)?;
+    ) -> Result<DeleteOutcome, Status> {
+        let (scope, info) =
+            (ClusterScope::One(object_ref.cluster.clone()), self.resolve_ref(object_ref)?);
+        let mut ignored_warnings = Vec::new();
+        let mut write = self.write_context(
+            &scope,
+            &info,
+            object_ref,
+            Subresource::Main,
+            &mut ignored_warnings,
+        )?;
         let options = DeleteOptions {
             uid: preconditions.uid,
             resource_version: preconditions.resource_version,
             propagation,
             ..DeleteOptions::default()
         };
-        let context = self.begin(Verb::Delete, at, Sub::Main, || None);
+        let context = self.begin_request(Verb::Delete, object_ref, Subresource::Main, || None);
         run(context, pin!(delete::run(&mut write, &options)), |_| None).await
     }
 
     /// See [`fp_registry::Backend::purge`].
-    pub async fn purge(&self, cluster: &ClusterName, kept: &Gr) -> Result<usize, Status> {
-        let purged = self.surface.backend.purge(cluster, kept, &self.guards).await;
+    pub async fn purge(&self, cluster: &ClusterName, except: &Gr) -> Result<usize, Status> {
+        let purged = self.surface.backend.purge(cluster, except, &self.guards).await;
         purged.map_err(|error| Status::internal(error.to_string()))
     }
 
-    /// Changes the metadata of the object in its stored version, if it still has this uid. It is
-    /// not an error if the object is gone.
+    /// Modifies an object's metadata without calling conversion webhooks. Does nothing if the
+    /// object no longer exists or has a different uid.
     pub async fn change_metadata(
         &self,
-        at: At<'_>,
+        object_ref: ObjectRef<'_>,
         uid: &str,
         change: impl Fn(&mut Object) + Send + Sync,
     ) -> Result<(), Status> {
-        let (scope, info) = (ClusterScope::One(at.cluster.clone()), self.found(at)?);
-        let mut unheard = Vec::new();
-        let mut write = self.write(&scope, &info, at, Sub::Main, &mut unheard)?;
-        let context = self.begin(Verb::Patch, at, Sub::Main, || None);
+        let (scope, info) =
+            (ClusterScope::One(object_ref.cluster.clone()), self.resolve_ref(object_ref)?);
+        let mut ignored_warnings = Vec::new();
+        let mut write = self.write_context(
+            &scope,
+            &info,
+            object_ref,
+            Subresource::Main,
+            &mut ignored_warnings,
+        )?;
+        let context = self.begin_request(Verb::Patch, object_ref, Subresource::Main, || None);
         run(context, pin!(metadata::change(&mut write, uid, change)), |_| None).await
     }
 
-    /// Builds the context of a write. `object` is only called if the audit policy asks for it.
-    fn begin(
+    /// Builds the context of a write. `object` is only called if the audit policy records request
+    /// objects.
+    fn begin_request(
         &self,
         verb: Verb,
-        at: At<'_>,
-        sub: Sub,
+        object_ref: ObjectRef<'_>,
+        sub: Subresource,
         object: impl FnOnce() -> Option<Value>,
     ) -> Box<RequestContext> {
-        let path = resource_path(at, sub);
-        let uri = format!("/clusters/{}{path}", at.cluster);
+        let path = resource_path(object_ref, sub);
+        let uri = format!("/clusters/{}{path}", object_ref.cluster);
         let action = Action::Resource { verb, path, selected_name: None };
         let mut context =
             Box::new(RequestContext::new(context::new_id(), self.surface.clone(), action));
         context.uri = uri;
-        context.cluster = Some(ClusterScope::One(at.cluster.clone()));
+        context.cluster = Some(ClusterScope::One(object_ref.cluster.clone()));
         context.set_caller(self.user.clone());
         context.is_internal = true;
         context.begin_audit();
@@ -319,35 +373,35 @@ impl LocalClient {
         context
     }
 
-    fn write<'a>(
+    fn write_context<'a>(
         &'a self,
         scope: &'a ClusterScope,
         info: &'a Arc<ResourceInfo>,
-        at: At<'a>,
-        sub: Sub,
+        object_ref: ObjectRef<'a>,
+        sub: Subresource,
         warnings: &'a mut Vec<String>,
-    ) -> Result<Write<'a>, Status> {
-        let version = served(info, at.gvr)?;
-        let target = Target {
+    ) -> Result<WriteContext<'a>, Status> {
+        let version = version_info(info, object_ref.gvr)?;
+        let target = ResolvedRequest {
             surface: &self.surface,
             user: &self.user,
-            share: None,
+            reservation: None,
             scope,
             info,
             version,
-            namespace: at.namespace,
-            name: at.name,
+            namespace: object_ref.namespace,
+            name: object_ref.name,
             sub,
             mixed: false,
         };
-        let mut write = Write::new(target, false, warnings);
+        let mut write = WriteContext::new(target, false, warnings);
         write.guards = &self.guards;
         write.author = Author::Manager(MANAGER.into());
         Ok(write)
     }
 }
 
-/// Runs a write in its context. `returned` finds the response object for the audit record.
+/// Runs a write in its context. `returned` extracts the response object for the audit record.
 async fn run<T>(
     mut context: Box<RequestContext>,
     work: Pin<&mut impl Future<Output = Result<T, Status>>>,
@@ -369,58 +423,62 @@ async fn run<T>(
     result
 }
 
-fn resource_path(at: At<'_>, sub: Sub) -> ResourcePath {
-    let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+fn resource_path(object_ref: ObjectRef<'_>, sub: Subresource) -> ResourcePath {
+    let non_empty = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     ResourcePath {
-        group: at.gvr.group.to_string(),
-        version: at.gvr.version.to_string(),
-        resource: at.gvr.resource.to_string(),
+        group: object_ref.gvr.group.to_string(),
+        version: object_ref.gvr.version.to_string(),
+        resource: object_ref.gvr.resource.to_string(),
         identity: None,
-        namespace: given(at.namespace),
-        name: given(at.name),
-        subresource: given(match sub {
-            Sub::Main | Sub::Whole => "",
-            Sub::Status => "status",
-            Sub::Scale => "scale",
-            Sub::Other(name) => name,
+        namespace: non_empty(object_ref.namespace),
+        name: non_empty(object_ref.name),
+        subresource: non_empty(match sub {
+            Subresource::Main | Subresource::MainAndStatus => "",
+            Subresource::Status => "status",
+            Subresource::Scale => "scale",
+            Subresource::Other(name) => name,
         }),
     }
 }
 
-fn served<'a>(info: &'a ResourceInfo, gvr: &Gvr) -> Result<&'a VersionInfo, Status> {
+fn version_info<'a>(info: &'a ResourceInfo, gvr: &Gvr) -> Result<&'a VersionInfo, Status> {
     info.version(&gvr.version).ok_or_else(Status::no_such_resource)
 }
 
-/// Gives a caller's object its kind's form; kind and apiVersion may be left out.
-fn settle(info: &ResourceInfo, version: &VersionInfo, object: &mut Object) -> Result<(), Status> {
+/// Normalizes a caller's object, filling in its kind and apiVersion if they are missing.
+fn normalize(
+    info: &ResourceInfo,
+    version: &VersionInfo,
+    object: &mut Object,
+) -> Result<(), Status> {
     if object.kind().is_empty() {
         object.insert("kind".into(), Value::from(&*info.kind));
     }
     if object.api_version().is_empty() {
         object.insert("apiVersion".into(), info.api_version(&version.name).into());
     }
-    let expected = Expected { info, version };
-    body::settle(expected, object, false).map(drop).map_err(Status::bad_request)
+    let expected = ExpectedType { info, version };
+    body::normalize(expected, object, false).map(drop).map_err(Status::bad_request)
 }
 
-struct Merge(Vec<u8>);
+struct MergePatch(Vec<u8>);
 
 #[async_trait]
-impl Change for Merge {
+impl Updater for MergePatch {
     async fn apply(
         &mut self,
         current: Option<&Object>,
         _: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let object = current.expect("a change makes no new object").clone();
+        let object = current.expect("a merge patch never creates an object").clone();
         let patched = fp_object::patch::merge_patch(object, &self.0);
         patched.map(|p| p.object).map_err(|e| Status::bad_request(e.to_string()))
     }
 }
 
-async fn content(write: &Write<'_>, stored: Stored) -> Result<Object, Status> {
-    Ok(match write.view(stored).await?.content {
-        Content::Entry(entry) => entry.object(),
-        Content::Object(object) => Arc::unwrap_or_clone(object),
+async fn response_object(write: &WriteContext<'_>, stored: ResultObject) -> Result<Object, Status> {
+    Ok(match write.view(stored).await?.body {
+        ObjectBody::Entry(entry) => entry.object(),
+        ObjectBody::Object(object) => Arc::unwrap_or_clone(object),
     })
 }

@@ -1,6 +1,6 @@
-//! What a finished request leaves behind: the fields of its span, a log line and metrics.
+//! Reports finished requests to traces, logs and metrics.
 
-pub(crate) mod audited;
+pub(crate) mod audit;
 mod metrics;
 mod throttle;
 pub mod usage;
@@ -20,12 +20,12 @@ use crate::request::Request;
 /// The log target that `-v=3` enables in order to log every request.
 pub const ALL_REQUESTS: &str = "fp_verbs::all_requests";
 
-/// A request that takes longer is logged, as in Kubernetes' request traces.
-const SLOW: Duration = Duration::from_millis(500);
-/// Texts that clients control are cut off at this length.
+/// Requests that take longer than this are logged, as in Kubernetes' request traces.
+const SLOW_THRESHOLD: Duration = Duration::from_millis(500);
+/// Client-controlled strings are truncated to this length.
 const TEXT_BYTES_MAX: usize = 512;
 
-/// The facts about a finished request.
+/// A summary of a finished request.
 pub struct Report<'a> {
     pub id: &'a str,
     pub uri: &'a str,
@@ -69,23 +69,23 @@ impl Report<'_> {
         span.record("audit_id", self.id)
             .record("cluster", self.cluster())
             .record("verb", self.attributes.verb)
-            .record("group", cut(self.attributes.group))
-            .record("resource", cut(self.attributes.resource))
-            .record("user", cut(&self.attributes.user.name))
-            .record("url.path", self.uri.split('?').next().map(cut))
+            .record("group", truncate(self.attributes.group))
+            .record("resource", truncate(self.attributes.resource))
+            .record("user", truncate(&self.attributes.user.name))
+            .record("url.path", self.uri.split('?').next().map(truncate))
             .record("http.response.status_code", i64::from(self.code))
             .record("otel.status_code", (self.code >= 500).then_some("error"));
     }
 
-    pub fn count(&self) {
-        metrics::count(&self.attributes, self.request, self.resource, self.code, self.duration);
+    pub fn record_metrics(&self) {
+        metrics::record(&self.attributes, self.request, self.resource, self.code, self.duration);
     }
 
     pub fn log(&self, is_health_check: bool) {
         let logs_all = tracing::event_enabled!(target: ALL_REQUESTS, Level::DEBUG);
         let message = match self.code {
             400.. if !is_health_check => "request failed",
-            _ if self.latency >= SLOW => "request was slow",
+            _ if self.latency >= SLOW_THRESHOLD => "request was slow",
             _ if logs_all => "request",
             _ => return,
         };
@@ -99,17 +99,17 @@ impl Report<'_> {
                     $level,
                     code = self.code,
                     verb = self.attributes.verb,
-                    uri = cut(self.uri),
-                    user = cut(&self.caller.name),
-                    impersonated = (*user != self.caller.name).then(|| cut(user)),
-                    workspace = (!self.workspace.is_empty()).then(|| cut(self.workspace)),
+                    uri = truncate(self.uri),
+                    user = truncate(&self.caller.name),
+                    impersonated = (*user != self.caller.name).then(|| truncate(user)),
+                    workspace = (!self.workspace.is_empty()).then(|| truncate(self.workspace)),
                     cluster = self.cluster(),
                     latency = ?self.latency,
                     queued = (!self.queued.is_zero()).then(|| debug(self.queued)),
-                    error = self.error.map(|error| cut(&error.message)),
-                    denied_because = self.denied_because.map(cut),
+                    error = self.error.map(|error| truncate(&error.message)),
+                    denied_because = self.denied_because.map(truncate),
                     source_ip = self.peer.map(display),
-                    user_agent = cut(&self.request.user_agent),
+                    user_agent = truncate(&self.request.user_agent),
                     audit_id = self.id,
                     skipped_lines = (n_skipped > 0).then_some(n_skipped),
                     "{message}"
@@ -127,6 +127,6 @@ impl Report<'_> {
     }
 }
 
-fn cut(text: &str) -> &str {
+fn truncate(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }

@@ -1,4 +1,4 @@
-//! A request as the verbs take it.
+//! The transport-independent request types that the verbs consume.
 
 pub(crate) mod body;
 pub mod options;
@@ -33,16 +33,17 @@ pub enum Media {
     ApplyPatchCbor,
 }
 
-/// Query parameters, decoded, in order; duplicates kept (the first one counts, as in Go).
+/// Decoded query parameters in their original order. As in Go, the first of any duplicates takes
+/// effect.
 pub type Query = Vec<(String, String)>;
 
-/// What a request asks for. It is computed once, from the method and the URL.
+/// The operation that a request performs. It is derived once from the method and the URL.
 #[derive(Clone, Debug)]
 pub enum Action {
     Resource {
         verb: Verb,
         path: ResourcePath,
-        /// The one name that a field selector restricts a collection request to.
+        /// The object name, if a field selector restricts a collection request to a single name.
         selected_name: Option<String>,
     },
     /// Discovery, health and other paths. The verb is the method in lower case.
@@ -50,9 +51,9 @@ pub enum Action {
 }
 
 impl Action {
-    pub fn of_resource(method: Method, path: ResourcePath, query: &Query) -> Self {
-        let verb = Verb::of(method, &path, query);
-        let selector = first(query, "fieldSelector")
+    pub fn for_resource(method: Method, path: ResourcePath, query: &Query) -> Self {
+        let verb = Verb::from_request(method, &path, query);
+        let selector = query_param(query, "fieldSelector")
             .filter(|_| matches!(verb, Verb::List | Verb::Watch | Verb::DeleteCollection));
         Self::Resource {
             verb,
@@ -68,7 +69,7 @@ impl Action {
         }
     }
 
-    /// The verb of a resource request.
+    /// Returns the verb of a resource request.
     pub fn verb(&self) -> Option<Verb> {
         match self {
             Self::Resource { verb, .. } => Some(*verb),
@@ -76,14 +77,14 @@ impl Action {
         }
     }
 
-    /// The request as authorizers and the audit policy see it.
+    /// Returns the attributes for authorizers and the audit policy.
     pub fn attributes<'a>(
         &'a self,
         user: &'a User,
         cluster: Option<&'a ClusterScope>,
     ) -> Attributes<'a> {
         match self {
-            Self::Path { verb, path } => Attributes::of_path(user, cluster, verb, path),
+            Self::Path { verb, path } => Attributes::for_path(user, cluster, verb, path),
             Self::Resource { verb, path, selected_name } => Attributes {
                 subresource: path.subresource.as_deref().unwrap_or(""),
                 namespace: path.namespace.as_deref().unwrap_or(""),
@@ -105,10 +106,10 @@ pub struct Request {
     pub query: Query,
     pub body: Bytes,
     pub media: Option<Media>,
-    /// What the caller accepts is only metadata (`as=PartialObjectMetadata[List]`).
+    /// The client only requested metadata (`as=PartialObjectMetadata[List]`).
     pub partial: bool,
     pub user_agent: String,
-    /// Header `X-Kcp-Internal-Deep-SubjectAccessReview: true` from a master.
+    /// A member of `system:masters` sent `X-Kcp-Internal-Deep-SubjectAccessReview: true`.
     pub deep_sar: bool,
 }
 
@@ -126,17 +127,17 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// The verb of a resource request: a method, whether the URL names an object, and `watch=`.
-    fn of(method: Method, path: &ResourcePath, query: &Query) -> Self {
-        let named = path.name.is_some();
+    /// Derives the verb from the method, the presence of an object name, and the `watch` parameter.
+    fn from_request(method: Method, path: &ResourcePath, query: &Query) -> Self {
+        let has_name = path.name.is_some();
         match method {
-            Method::Get if named => Self::Get,
-            Method::Get if flag(query, "watch") == Some(true) => Self::Watch,
+            Method::Get if has_name => Self::Get,
+            Method::Get if query_flag(query, "watch") == Some(true) => Self::Watch,
             Method::Get => Self::List,
             Method::Post => Self::Create,
             Method::Put => Self::Update,
             Method::Patch => Self::Patch,
-            Method::Delete if named => Self::Delete,
+            Method::Delete if has_name => Self::Delete,
             Method::Delete => Self::DeleteCollection,
         }
     }
@@ -154,23 +155,23 @@ impl Verb {
         }
     }
 
-    /// May span all clusters.
+    /// Returns true for list and watch, the only verbs that may span all clusters.
     pub fn is_collection_read(self) -> bool {
         matches!(self, Self::List | Self::Watch)
     }
 }
 
-/// The first value of a parameter, as Go reads a query.
-pub fn first<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
+/// Returns the first value of a query parameter, as Go does.
+pub fn query_param<'a>(query: &'a Query, name: &str) -> Option<&'a str> {
     query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
 }
 
-/// A boolean parameter: everything but `0` and `false` is true.
-pub fn flag(query: &Query, name: &str) -> Option<bool> {
-    first(query, name).map(|v| v != "0" && !v.eq_ignore_ascii_case("false"))
+/// Parses a boolean parameter. Every value except `0` and `false` is true.
+pub fn query_flag(query: &Query, name: &str) -> Option<bool> {
+    query_param(query, name).map(|v| v != "0" && !v.eq_ignore_ascii_case("false"))
 }
 
-/// The name in `metadata.name=x`, if the selector has that term and the name is one.
+/// Extracts the name from a `metadata.name=x` term, if there is one and the name is valid.
 fn selected_name(selector: &str) -> Option<&str> {
     selector.split(',').find_map(|term| {
         let value = term.strip_prefix("metadata.name=")?;

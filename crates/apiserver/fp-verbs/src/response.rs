@@ -1,4 +1,4 @@
-//! What the verbs return. HTTP encodes it.
+//! The results of the verbs, which the HTTP layer encodes.
 
 use std::sync::Arc;
 
@@ -6,42 +6,42 @@ use fp_object::Object;
 use fp_schema::ResourceInfo;
 
 use crate::read::list::List;
-use crate::view::{View, WatchEvent};
+use crate::view::{ObjectView, WatchEvent};
 
 pub enum Response {
-    /// One object, with the code to answer (200, 201, 202).
+    /// A single object and its status code (200, 201 or 202).
     Object {
         code: u16,
-        view: View,
+        view: ObjectView,
     },
-    /// An object that is not stored, such as a Scale or a review. Its body names its kind.
+    /// An object that is not stored, such as a Scale or a review. It includes its own kind.
     Plain {
         code: u16,
         object: Object,
         proto: Option<&'static fp_object::proto::Message>,
     },
     List(List),
-    Watch(WatchAnswer),
-    /// A `Status` of success: what a delete answers.
+    Watch(WatchResponse),
+    /// A successful `Status`, as returned by a delete.
     Success {
         code: u16,
         status: Object,
     },
 }
 
-/// A watch in progress: HTTP pulls events and encodes them.
-pub struct WatchAnswer {
+/// A running watch. The HTTP layer pulls its events and encodes them.
+pub struct WatchResponse {
     pub info: Arc<ResourceInfo>,
     pub version: Arc<str>,
     pub events: Box<dyn WatchEvents>,
 }
 
-/// A watch after selectors and version: pulled by the HTTP layer until `None`.
+/// A stream of filtered and converted watch events. It ends when `next` returns `None`.
 #[async_trait::async_trait]
 pub trait WatchEvents: Send {
     async fn next(&mut self) -> Option<Vec<WatchEvent>>;
 
-    /// The bookmark that ends a watch early, when the server leaves: how far the caller has come.
-    /// `None` when the watch wants none, or its initial objects are not complete.
+    /// Returns a bookmark for the events delivered so far, to be sent when shutdown closes the
+    /// watch. Returns `None` if bookmarks were not requested or the initial objects are incomplete.
     fn bookmark(&mut self) -> Option<WatchEvent>;
 }

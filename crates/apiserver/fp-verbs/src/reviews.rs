@@ -1,4 +1,5 @@
-//! Access reviews and rules: resources that are answered, not stored.
+//! Access, rules and self-subject reviews. These resources are evaluated on create and never
+//! stored.
 //!
 //! Sources: Kubernetes' `registry/authorization/*/rest.go`, `apis/authorization/validation`,
 //! `registry/authentication/selfsubjectreview`.
@@ -11,43 +12,43 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use crate::request::Request;
-use crate::request::body::{self, Expected};
+use crate::request::body::{self, ExpectedType};
 use crate::request::options::{WriteKind, WriteOptions};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
-use crate::target::Target;
 use crate::write::fields::{self, Author};
 
 pub async fn create(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Create)?;
-    if let Some(part) = target.info.strategy.and_then(|s| s.create_not_built) {
-        return Err(Status::not_implemented(part));
+    if let Some(feature) = target.info.strategy.and_then(|s| s.create_unimplemented) {
+        return Err(Status::not_implemented(feature));
     }
-    let expected = Expected { info: target.info, version: target.version };
+    let expected = ExpectedType { info: target.info, version: target.version };
     let mut object =
         body::decode(expected, request.media, &request.body, options.fields, warnings)?;
-    fields::note(target, &Author::of(request), None, &mut object).await;
+    fields::record_update(target, &Author::from_request(request), None, &mut object).await;
     match &*target.info.gr.resource {
-        "selfsubjectaccessreviews" => access(target, &mut object, None, false).await?,
+        "selfsubjectaccessreviews" => review_access(target, &mut object, None, false).await?,
         "subjectaccessreviews" => {
             let user = subject(&object);
-            access(target, &mut object, Some(user), request.deep_sar).await?;
+            review_access(target, &mut object, Some(user), request.deep_sar).await?;
         }
         "localsubjectaccessreviews" => {
             let user = subject(&object);
-            access(target, &mut object, Some(user), false).await?;
+            review_access(target, &mut object, Some(user), false).await?;
         }
-        "selfsubjectrulesreviews" => rules(target, &mut object).await?,
-        "selfsubjectreviews" => who_am_i(target.user, &mut object),
+        "selfsubjectrulesreviews" => review_rules(target, &mut object).await?,
+        "selfsubjectreviews" => review_self(target.user, &mut object),
         other => return Err(Status::not_implemented(other)),
     }
     Ok(Response::Plain { code: 201, object, proto: target.info.proto })
 }
 
-/// The user that a SubjectAccessReview speaks of.
+/// Returns the user that a SubjectAccessReview refers to.
 fn subject(review: &Object) -> User {
     let list = |value: Option<&Value>| {
         let items = value.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
@@ -69,8 +70,8 @@ fn subject(review: &Object) -> User {
     }
 }
 
-async fn access(
-    target: Target<'_>,
+async fn review_access(
+    target: ResolvedRequest<'_>,
     review: &mut Object,
     user: Option<User>,
     deep: bool,
@@ -92,23 +93,23 @@ async fn access(
             return Err(Status::invalid(&target.info.gr.group, &target.info.kind, "", &errors));
         }
     }
-    let of_resource = |field| review.text(&["spec", "resourceAttributes", field]).unwrap_or("");
-    let of_path = |field| review.text(&["spec", "nonResourceAttributes", field]).unwrap_or("");
-    let resource = review.at(&["spec", "resourceAttributes"]).is_some();
-    let asked = Attributes {
+    let resource_field = |field| review.text(&["spec", "resourceAttributes", field]).unwrap_or("");
+    let path_field = |field| review.text(&["spec", "nonResourceAttributes", field]).unwrap_or("");
+    let is_resource = review.at(&["spec", "resourceAttributes"]).is_some();
+    let attributes = Attributes {
         user: user.as_ref().unwrap_or(target.user),
         cluster: Some(target.scope),
-        verb: if resource { of_resource("verb") } else { of_path("verb") },
-        group: of_resource("group"),
-        version: of_resource("version"),
-        resource: of_resource("resource"),
-        subresource: of_resource("subresource"),
-        namespace: of_resource("namespace"),
-        name: of_resource("name"),
-        path: (!resource).then(|| of_path("path")),
+        verb: if is_resource { resource_field("verb") } else { path_field("verb") },
+        group: resource_field("group"),
+        version: resource_field("version"),
+        resource: resource_field("resource"),
+        subresource: resource_field("subresource"),
+        namespace: resource_field("namespace"),
+        name: resource_field("name"),
+        path: (!is_resource).then(|| path_field("path")),
         deep: deep && target.user.is_master(),
     };
-    let verdict = target.surface.authorizer.authorize(&asked).await;
+    let verdict = target.surface.authorizer.authorize(&attributes).await;
     let mut status = json!({ "allowed": verdict.decision == Decision::Allow });
     if verdict.decision == Decision::Deny {
         status["denied"] = true.into();
@@ -120,13 +121,13 @@ async fn access(
     Ok(())
 }
 
-async fn rules(target: Target<'_>, review: &mut Object) -> Result<(), Status> {
+async fn review_rules(target: ResolvedRequest<'_>, review: &mut Object) -> Result<(), Status> {
     let namespace = review.text(&["spec", "namespace"]).unwrap_or("").to_owned();
     if namespace.is_empty() {
         return Err(Status::bad_request("no namespace on request"));
     }
     let found = target.surface.authorizer.rules(target.user, target.scope, &namespace).await;
-    let (mut of_resources, mut of_paths) = (Vec::new(), Vec::new());
+    let (mut resource_rules, mut non_resource_rules) = (Vec::new(), Vec::new());
     for rule in &found.rules {
         if !rule.resources.is_empty() || !rule.api_groups.is_empty() {
             let mut out = json!({ "verbs": rule.verbs });
@@ -139,27 +140,27 @@ async fn rules(target: Target<'_>, review: &mut Object) -> Result<(), Status> {
                     out[key] = json!(list);
                 }
             }
-            of_resources.push(out);
+            resource_rules.push(out);
         }
         if !rule.non_resource_urls.is_empty() {
-            of_paths
+            non_resource_rules
                 .push(json!({ "verbs": rule.verbs, "nonResourceURLs": rule.non_resource_urls }));
         }
     }
     let mut status = json!({
-        "resourceRules": of_resources, "nonResourceRules": of_paths, "incomplete": found.incomplete.is_some(),
+        "resourceRules": resource_rules, "nonResourceRules": non_resource_rules, "incomplete": found.incomplete.is_some(),
     });
     if let Some(why) = found.incomplete {
         status["evaluationError"] = why.into();
     }
-    // Kubernetes answers with a new object: the spec is not repeated.
+    // Kubernetes returns a new object without the spec.
     review.insert("metadata".into(), json!({}));
     review.insert("spec".into(), json!({}));
     review.insert("status".into(), status);
     Ok(())
 }
 
-fn who_am_i(user: &User, review: &mut Object) {
+fn review_self(user: &User, review: &mut Object) {
     let mut info = Object::new();
     if !user.name.is_empty() {
         info.insert("username".into(), user.name.as_str().into());

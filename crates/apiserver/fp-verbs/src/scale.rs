@@ -1,4 +1,5 @@
-//! The scale subresource of custom resources: `autoscaling/v1` Scale made of three paths.
+//! The scale subresource of custom resources, which maps three field paths to an `autoscaling/v1`
+//! Scale.
 //!
 //! Source: apiextensions' `registry/customresource/{etcd,validator}.go`.
 
@@ -13,31 +14,32 @@ use serde_json::json;
 
 use crate::request::options::{self, WriteKind, WriteOptions};
 use crate::request::{Media, Query, Request};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
 use crate::status::from_registry;
-use crate::target::Target;
-use crate::view::Content;
-use crate::write::apply::Config;
+use crate::view::ObjectBody;
+use crate::write::apply::ApplyConfig;
 use crate::write::fields::{Author, manager};
 use crate::write::patch::{self, Patch};
-use crate::write::replicas::keys;
-use crate::write::steps::Write;
-use crate::write::update::{self, Change};
+use crate::write::replicas::split_path;
+use crate::write::steps::WriteContext;
+use crate::write::update::{self, Updater};
 
 const API_VERSION: &str = "autoscaling/v1";
 
-/// The Scale of an object, and whether the object says how many replicas it wants.
-fn of(scale: &Scale, object: &Object) -> Result<(Object, bool), Status> {
-    let count = |path: &str| match object.at(&keys(path)) {
+/// Builds an object's Scale. Also returns whether the object's spec has a replica count.
+fn build_scale(scale: &Scale, object: &Object) -> Result<(Object, bool), Status> {
+    let count = |path: &str| match object.at(&split_path(path)) {
         None => Ok(None),
         Some(v) => v
             .as_i64()
             .map(Some)
-            .ok_or_else(|| Status::internal(format_args!("{path} is no integer"))),
+            .ok_or_else(|| Status::internal(format_args!("{path} is not an integer"))),
     };
     let replicas = count(&scale.spec_replicas)?;
     let mut status = json!({ "replicas": count(&scale.status_replicas)?.unwrap_or(0) });
-    if let Some(selector) = scale.label_selector.as_ref().and_then(|path| object.text(&keys(path)))
+    if let Some(selector) =
+        scale.label_selector.as_ref().and_then(|path| object.text(&split_path(path)))
     {
         status["selector"] = Value::from(selector);
     }
@@ -60,77 +62,73 @@ fn of(scale: &Scale, object: &Object) -> Result<(Object, bool), Status> {
     Ok((out, replicas.is_some()))
 }
 
-fn paths<'a>(target: &Target<'a>) -> &'a Scale {
-    target
-        .version
-        .scale
-        .as_ref()
-        .expect("`serve` routes here only where there is a scale subresource")
+fn scale_paths<'a>(target: &ResolvedRequest<'a>) -> &'a Scale {
+    target.version.scale.as_ref().expect("`serve` has checked that the scale subresource exists")
 }
 
-fn plain(object: Object) -> Response {
+fn scale_response(object: Object) -> Response {
     Response::Plain { code: 200, object, proto: None }
 }
 
-pub async fn get(target: Target<'_>, query: &Query) -> Result<Response, Status> {
+pub async fn get(target: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
     let freshness = options::get_freshness(query)?;
     let found = target.surface.backend.get(target.info, &target.key(), freshness).await;
     let entry = found
         .map_err(|e| from_registry(&e, target.about()))?
         .ok_or_else(|| Status::not_found(target.about()))?;
-    let paths = paths(&target);
-    let (scale, found) = of(paths, &target.object(&entry).await?)?;
-    if !found {
+    let paths = scale_paths(&target);
+    let (scale, has_replicas) = build_scale(paths, &target.object(&entry).await?)?;
+    if !has_replicas {
         let path = &paths.spec_replicas;
         return Err(Status::internal(format_args!(
             "the spec replicas field {path:?} does not exist"
         )));
     }
-    Ok(plain(scale))
+    Ok(scale_response(scale))
 }
 
-/// How the Scale changes; the object follows.
-enum Wanted {
-    Body(Object),
+/// The requested change to the Scale, which is then copied to the object.
+enum ScaleInput {
+    Replace(Object),
     Patch(Patch),
-    Applied(Config),
+    Apply(ApplyConfig),
 }
 
-struct Rescale<'a> {
-    target: Target<'a>,
-    wanted: Wanted,
-    /// Who writes; what is applied names its own.
+struct ScaleUpdater<'a> {
+    target: ResolvedRequest<'a>,
+    input: ScaleInput,
+    /// The field manager. An apply uses the manager in its configuration instead.
     manager: String,
 }
 
 #[async_trait]
-impl Change for Rescale<'_> {
+impl Updater for ScaleUpdater<'_> {
     async fn apply(
         &mut self,
         current: Option<&Object>,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let current = current.expect("a scale makes no new object");
-        let paths = paths(&self.target);
-        let (mut old, replicas_found) = of(paths, current)?;
-        fields::show(&self.target, current, &mut old);
-        let mut scale = match &self.wanted {
-            Wanted::Body(scale) => scale.clone(),
-            Wanted::Patch(patch) => patch.apply_plain(&old, warnings)?,
-            Wanted::Applied(config) => {
+        let current = current.expect("scaling never creates an object");
+        let paths = scale_paths(&self.target);
+        let (mut old, replicas_found) = build_scale(paths, current)?;
+        fields::copy_to_scale(&self.target, current, &mut old);
+        let mut scale = match &self.input {
+            ScaleInput::Replace(scale) => scale.clone(),
+            ScaleInput::Patch(patch) => patch.apply_plain(&old, warnings)?,
+            ScaleInput::Apply(config) => {
                 let scale = fields::apply(&old, &config.object, &config.manager, config.force)?;
-                config.report(warnings)?;
+                config.report_duplicates(warnings)?;
                 scale
             }
         };
-        if !matches!(self.wanted, Wanted::Applied(_)) {
-            fields::note(&old, &mut scale, &self.manager);
+        if !matches!(self.input, ScaleInput::Apply(_)) {
+            fields::record_update(&old, &mut scale, &self.manager);
         }
         check_kind(&scale)?;
         update::check_name(&scale, self.target.name)?;
         let path = &paths.spec_replicas;
         let replicas = match scale.at(&["spec", "replicas"]) {
-            None if !replicas_found && matches!(self.wanted, Wanted::Patch(_)) => {
+            None if !replicas_found && matches!(self.input, ScaleInput::Patch(_)) => {
                 return Err(Status::bad_request(format!(
                     "the spec replicas field {path:?} cannot be empty"
                 )));
@@ -144,10 +142,10 @@ impl Change for Rescale<'_> {
             })?,
         };
         let mut object = current.clone();
-        fields::keep(&self.target, &scale, &mut object);
-        let keys = keys(path);
-        let (last, up) = keys.split_last().expect("a path has a segment");
-        object.map_mut(up).insert((*last).into(), replicas.into());
+        fields::copy_to_parent(&self.target, &scale, &mut object);
+        let keys = split_path(path);
+        let (last, parent) = keys.split_last().expect("a path has a segment");
+        object.map_mut(parent).insert((*last).into(), replicas.into());
         let revision = scale.resource_version();
         if !revision.is_empty() {
             object.set_meta("resourceVersion", revision);
@@ -171,47 +169,48 @@ fn check_kind(scale: &Object) -> Result<(), Status> {
 }
 
 pub async fn update(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Update)?;
     let body = crate::request::body::read_plain(request.media, &request.body, "Scale")?;
-    run(target, options, Wanted::Body(body), request, warnings).await
+    run(target, options, ScaleInput::Replace(body), request, warnings).await
 }
 
 pub async fn patch(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     if request.media == Some(Media::ApplyPatch) {
         let options = WriteOptions::parse(&request.query, WriteKind::Apply)?;
-        let config = Config::read(request, options)?;
-        return run(target, options, Wanted::Applied(config), request, warnings).await;
+        let config = ApplyConfig::parse(request, options)?;
+        return run(target, options, ScaleInput::Apply(config), request, warnings).await;
     }
-    let kind = patch::Kind::of(target, request.media)?;
+    let kind = patch::PatchType::from_media(target, request.media)?;
     let options = WriteOptions::parse(&request.query, WriteKind::Patch)?;
     let patch = Patch::new(target, kind, request, options.fields);
-    run(target, options, Wanted::Patch(patch), request, warnings).await
+    run(target, options, ScaleInput::Patch(patch), request, warnings).await
 }
 
 async fn run(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     options: WriteOptions,
-    wanted: Wanted,
+    input: ScaleInput,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let manager = manager(request);
-    let mut write = Write::new(target, options.dry_run, warnings).by(Author::Applied);
-    let mut change = Rescale { target, wanted, manager };
-    let done = update::run(&mut write, &mut change).await?;
-    let object = match write.view(done.stored).await?.content {
-        Content::Entry(entry) => entry.object(),
-        Content::Object(object) => std::sync::Arc::unwrap_or_clone(object),
+    let mut write =
+        WriteContext::new(target, options.dry_run, warnings).with_author(Author::Applied);
+    let mut change = ScaleUpdater { target, input, manager };
+    let outcome = update::run(&mut write, &mut change).await?;
+    let object = match write.view(outcome.stored).await?.body {
+        ObjectBody::Entry(entry) => entry.object(),
+        ObjectBody::Object(object) => std::sync::Arc::unwrap_or_clone(object),
     };
-    let (scale, _) =
-        of(paths(&target), &object).map_err(|s| Status::new(400, Reason::BadRequest, s.message))?;
-    Ok(plain(scale))
+    let (scale, _) = build_scale(scale_paths(&target), &object)
+        .map_err(|s| Status::new(400, Reason::BadRequest, s.message))?;
+    Ok(scale_response(scale))
 }

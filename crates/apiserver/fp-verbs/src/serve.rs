@@ -1,38 +1,38 @@
-//! One request that is allowed: resolution, then its verb.
+//! Resolves an authorized request and dispatches it to its verb.
 
 use std::sync::Arc;
 
 use fp_base::ClusterScope;
 use fp_base::url::ResourcePath;
-use fp_object::status::{About, Status};
-use fp_schema::{Origin, ResourceInfo, Sub, VersionInfo};
+use fp_object::status::{Status, StatusSubject};
+use fp_schema::{Origin, ResourceInfo, Subresource, VersionInfo};
 
 use crate::context::{Authorized, RequestContext};
-use crate::limits::memory::Share;
+use crate::limits::memory::MemoryReservation;
 use crate::read::{get, list, watch};
-use crate::report::audited;
+use crate::report::audit;
 use crate::request::{Action, Request, Verb};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
 use crate::status::no_such_method;
-use crate::target::Target;
 use crate::write::namespace::is_namespace;
-use crate::write::update::{self, sub_of};
+use crate::write::update::{self, parse_subresource};
 use crate::write::{create, delete, patch};
 use crate::{reviews, scale};
 
 /// Serves a resource request. Warnings are added to the context, even if the request fails.
 pub async fn serve(
     context: &mut RequestContext,
-    share: &Share,
+    reservation: &MemoryReservation,
     _: Authorized,
 ) -> Result<Response, Status> {
     check_wildcard(context)?;
     let info = context.resource()?;
-    audited::record_request(context, &info);
+    audit::record_request(context, &info);
     let mut warnings = Vec::new();
-    let mut result = route(context, info, share, &mut warnings).await;
+    let mut result = route(context, info, reservation, &mut warnings).await;
     context.warnings.append(&mut warnings);
-    audited::record_response(context, &mut result, share).await;
+    audit::record_response(context, &mut result, reservation).await;
     result
 }
 
@@ -43,7 +43,7 @@ fn check_wildcard(context: &RequestContext) -> Result<(), Status> {
             if !verb.is_collection_read() =>
         {
             let name = path.name.as_deref().unwrap_or("");
-            let about = About { group: &path.group, resource: &path.resource, name };
+            let about = StatusSubject { group: &path.group, resource: &path.resource, name };
             let mut status = Status::method_not_allowed(about, verb.as_str());
             status.message.push_str(" in the `*` logical cluster");
             Err(status)
@@ -55,7 +55,7 @@ fn check_wildcard(context: &RequestContext) -> Result<(), Status> {
 async fn route(
     context: &RequestContext,
     info: Arc<ResourceInfo>,
-    share: &Share,
+    reservation: &MemoryReservation,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let (&Action::Resource { verb, ref path, .. }, Some(scope)) =
@@ -72,13 +72,13 @@ async fn route(
         && path.identity.is_none()
         && custom
         && !matches!(info.origin, Origin::System { .. });
-    let version = version(&info, &path.version, mixed)?;
-    let namespace = namespace(&info, path, verb)?;
-    let sub = sub(&info, version, path.subresource.as_deref().unwrap_or(""), name)?;
-    let target = Target {
+    let version = resolve_version(&info, &path.version, mixed)?;
+    let namespace = resolve_namespace(&info, path, verb)?;
+    let sub = resolve_subresource(&info, version, path.subresource.as_deref().unwrap_or(""), name)?;
+    let target = ResolvedRequest {
         surface,
         user: context.acting_user(),
-        share: Some(share),
+        reservation: Some(reservation),
         scope,
         info: &info,
         version,
@@ -87,12 +87,17 @@ async fn route(
         sub,
         mixed,
     };
-    warnings.extend(target.deprecation());
+    warnings.extend(target.deprecation_warning());
     dispatch(target, verb, request, warnings).await
 }
 
-/// The version of the URL. A metadata read across clusters is content with any: definitions differ.
-fn version<'a>(info: &'a ResourceInfo, name: &str, mixed: bool) -> Result<&'a VersionInfo, Status> {
+/// Resolves the API version in the URL. A mixed read accepts any version, because its definitions
+/// can serve different versions.
+fn resolve_version<'a>(
+    info: &'a ResourceInfo,
+    name: &str,
+    mixed: bool,
+) -> Result<&'a VersionInfo, Status> {
     match info.version(name) {
         Some(version) if version.served => Ok(version),
         _ if mixed => Ok(info.storage_version()),
@@ -100,14 +105,14 @@ fn version<'a>(info: &'a ResourceInfo, name: &str, mixed: bool) -> Result<&'a Ve
     }
 }
 
-/// The namespace of the URL, which must fit the resource's scope.
-fn namespace<'a>(
+/// Returns the namespace in the URL after checking it against the resource's scope.
+fn resolve_namespace<'a>(
     info: &ResourceInfo,
     path: &'a ResourcePath,
     verb: Verb,
 ) -> Result<&'a str, Status> {
     let namespace = path.namespace.as_deref();
-    // `namespaces/x` is a request within namespace x for authorization only.
+    // `namespaces/x` only counts as a request within namespace x for authorization.
     if is_namespace(info) && (namespace.is_none() || namespace == path.name.as_deref()) {
         return Ok("");
     }
@@ -118,18 +123,18 @@ fn namespace<'a>(
     }
 }
 
-fn sub(
+fn resolve_subresource(
     info: &ResourceInfo,
     version: &VersionInfo,
     name: &str,
     object: &str,
-) -> Result<Sub, Status> {
+) -> Result<Subresource, Status> {
     let known = info.strategy.map_or(&[][..], |s| s.subresources);
-    let found = sub_of(name, known).filter(|sub| match sub {
-        Sub::Status => version.status,
-        Sub::Scale => version.scale.is_some(),
-        Sub::Whole => false,
-        Sub::Main | Sub::Other(_) => true,
+    let found = parse_subresource(name, known).filter(|sub| match sub {
+        Subresource::Status => version.status,
+        Subresource::Scale => version.scale.is_some(),
+        Subresource::MainAndStatus => false,
+        Subresource::Main | Subresource::Other(_) => true,
     });
     match found {
         Some(sub) => Ok(sub),
@@ -141,54 +146,54 @@ fn sub(
 }
 
 async fn dispatch(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     verb: Verb,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
-    let named = !target.name.is_empty();
+    let has_name = !target.name.is_empty();
     let query = &request.query;
     match target.sub {
-        Sub::Main | Sub::Whole => {}
-        Sub::Scale => {
+        Subresource::Main | Subresource::MainAndStatus => {}
+        Subresource::Scale => {
             return match verb {
-                Verb::Get if named => scale::get(target, query).await,
-                Verb::Update if named => scale::update(target, request, warnings).await,
-                Verb::Patch if named => scale::patch(target, request, warnings).await,
+                Verb::Get if has_name => scale::get(target, query).await,
+                Verb::Update if has_name => scale::update(target, request, warnings).await,
+                Verb::Patch if has_name => scale::patch(target, request, warnings).await,
                 _ => Err(Status::method_not_allowed(target.about(), verb.as_str())),
             };
         }
-        Sub::Other("token") => {
+        Subresource::Other("token") => {
             return match verb {
                 Verb::Create => Err(Status::not_implemented("serviceaccounts/token")),
                 _ => Err(no_such_method(target.info, target.name)),
             };
         }
-        Sub::Other("finalize") if verb != Verb::Update => {
+        Subresource::Other("finalize") if verb != Verb::Update => {
             return Err(no_such_method(target.info, target.name));
         }
-        Sub::Status | Sub::Other(_) => {
-            if !named || !matches!(verb, Verb::Get | Verb::Update | Verb::Patch) {
+        Subresource::Status | Subresource::Other(_) => {
+            if !has_name || !matches!(verb, Verb::Get | Verb::Update | Verb::Patch) {
                 return Err(Status::method_not_allowed(target.about(), verb.as_str()));
             }
         }
     }
-    // A custom resource whose definition is going shows fewer verbs, but its objects' finalizers
-    // must still be taken away.
+    // A terminating CRD advertises fewer verbs, but clients must still be able to remove finalizers
+    // from its objects.
     let is_served = target.info.terminating || target.info.verbs.contains(&verb.as_str());
-    if target.sub == Sub::Main && !is_served {
+    if target.sub == Subresource::Main && !is_served {
         return Err(Status::method_not_allowed(target.about(), verb.as_str()));
     }
     match verb {
         Verb::Get => get::get(target, query).await,
         Verb::List => list::list(target, query, warnings).await.map(Response::List),
         Verb::Watch => watch::watch(target, query).await,
-        Verb::Create if named => Err(no_such_method(target.info, target.name)),
+        Verb::Create if has_name => Err(no_such_method(target.info, target.name)),
         Verb::Create if target.info.strategy.is_some_and(|s| s.virtual_only) => {
             reviews::create(target, request, warnings).await
         }
         Verb::Create => create::create(target, request, warnings).await,
-        Verb::Update | Verb::Patch if !named => Err(no_such_method(target.info, target.name)),
+        Verb::Update | Verb::Patch if !has_name => Err(no_such_method(target.info, target.name)),
         Verb::Update => update::update(target, request, warnings).await,
         Verb::Patch => patch::patch(target, request, warnings).await,
         Verb::Delete => delete::delete(target, request, warnings).await,

@@ -1,29 +1,31 @@
-//! The one place where a registry's error becomes a client's [`Status`].
+//! Converts registry errors into the [`Status`] that clients see.
 //!
 //! Sources: apiserver's `storage/errors/storage.go`, `storage/errors.go`, `etcd3/errors.go`.
 
-use fp_object::status::{About, Cause, Details, Reason, Status};
+use fp_object::status::{Cause, Details, Reason, Status, StatusSubject};
 use fp_registry::Error;
 use fp_schema::ResourceInfo;
 
-/// What a client reads when its resourceVersion is not the current one.
+/// The message for a resourceVersion conflict.
 pub const OPTIMISTIC_LOCK: &str =
     "the object has been modified; please apply your changes to the latest version and try again";
 
-/// The option of a delete that removes what cannot be read.
+/// The delete option for removing an unreadable object.
 pub const IGNORE_READ_ERRORS: &str = "ignoreStoreReadErrorWithClusterBreakingPotential";
 
-/// How long a client waits before it repeats a request that surely was not applied.
+/// The `Retry-After` value for requests that are known not to have been applied.
 const RETRY_AFTER_SECS: u32 = 1;
 
-/// The resource (and object) that an error speaks of.
-pub fn about<'a>(info: &'a ResourceInfo, name: &'a str) -> About<'a> {
-    About { group: &info.gr.group, resource: &info.gr.resource, name }
+/// Identifies the resource and object that an error refers to.
+pub fn about<'a>(info: &'a ResourceInfo, name: &'a str) -> StatusSubject<'a> {
+    StatusSubject { group: &info.gr.group, resource: &info.gr.resource, name }
 }
 
-/// The answer to a registry's error. An outcome that is not known is a 500 without `Retry-After`:
-/// clients repeat a 5xx that carries one, and would send the write twice.
-pub fn from_registry(error: &Error, about: About<'_>) -> Status {
+/// Converts a registry error.
+///
+/// A write with an unknown outcome becomes a 500 without `Retry-After`. Clients retry a 5xx that
+/// has this header, which could apply the write twice.
+pub fn from_registry(error: &Error, about: StatusSubject<'_>) -> Status {
     match error {
         Error::NotFound => Status::not_found(about),
         Error::Exists => Status::already_exists(about),
@@ -32,20 +34,20 @@ pub fn from_registry(error: &Error, about: About<'_>) -> Status {
         Error::Compacted { .. } => {
             Status::expired("The resourceVersion for the provided list is too old.")
         }
-        Error::TooNew { asked, newest } => too_new(asked.0, newest.0),
+        Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
         Error::TooLarge { .. } => {
             let max = fp_store::VALUE_BYTES_MAX;
-            Status::too_large(format_args!("the stored object may have {max} bytes"))
+            Status::too_large(format_args!("the stored object must not exceed {max} bytes"))
         }
-        Error::Codec(what) => Status::internal(what),
-        Error::Unreadable { .. } => Status::internal(unreadable(error)),
+        Error::Codec(message) => Status::internal(message),
+        Error::Unreadable { .. } => Status::internal(unreadable_message(error)),
         Error::Unknown(_) => Status::internal("the outcome of the write is unknown"),
         Error::Store(store) => from_store(store),
     }
 }
 
-/// What a caller can do about an object that cannot be read.
-pub fn unreadable(error: &Error) -> String {
+/// Describes an unreadable object and explains how to delete it.
+pub fn unreadable_message(error: &Error) -> String {
     format!("{error}; delete it with the option {IGNORE_READ_ERRORS}")
 }
 
@@ -54,9 +56,9 @@ fn from_store(error: &fp_store::Error) -> Status {
         fp_store::Error::Compacted { .. } => {
             Status::expired("The resourceVersion for the provided list is too old.")
         }
-        fp_store::Error::Future { asked, newest } => too_new(asked.0, newest.0),
+        fp_store::Error::Future { requested: asked, newest } => too_new(asked.0, newest.0),
         fp_store::Error::TooLarge { max, .. } => {
-            Status::too_large(format_args!("the stored object may have {max} bytes"))
+            Status::too_large(format_args!("the stored object must not exceed {max} bytes"))
         }
         fp_store::Error::Unknown(_) => Status::internal("the outcome of the write is unknown"),
         fp_store::Error::Key(_) => Status::internal(error),
@@ -67,15 +69,15 @@ fn from_store(error: &fp_store::Error) -> Status {
     }
 }
 
-/// A revision that memory has not reached.
-pub fn too_new(asked: i64, newest: i64) -> Status {
+/// Builds the error for a revision that the informer has not reached.
+pub fn too_new(requested: i64, newest: i64) -> Status {
     let cause = Cause {
         reason: "ResourceVersionTooLarge".into(),
         message: "Too large resource version".into(),
         field: String::new(),
     };
     Status::timeout(
-        format!("Too large resource version: {asked}, current: {newest}"),
+        format!("Too large resource version: {requested}, current: {newest}"),
         RETRY_AFTER_SECS,
     )
     .with_details(Details {
@@ -85,12 +87,12 @@ pub fn too_new(asked: i64, newest: i64) -> Status {
     })
 }
 
-/// The last event of a watch whose history is gone.
-pub fn watch_expired(asked: i64, oldest: i64) -> Status {
-    Status::expired(format!("too old resource version: {asked} ({oldest})"))
+/// Builds the error for a watch whose revision has been compacted.
+pub fn watch_expired(requested: i64, oldest: i64) -> Status {
+    Status::expired(format!("too old resource version: {requested} ({oldest})"))
 }
 
-/// 405 in Kubernetes' words for a URL that exists, but not with this method.
+/// Builds Kubernetes' 405 for a URL that does not support the request's method.
 pub fn no_such_method(info: &ResourceInfo, name: &str) -> Status {
     let details = Details {
         name: name.into(),
@@ -115,16 +117,16 @@ mod tests {
 
     #[test]
     fn every_error_has_a_code() {
-        let about = About { group: "", resource: "configmaps", name: "a" };
+        let about = StatusSubject { group: "", resource: "configmaps", name: "a" };
         let unavailable =
-            || fp_store::Error::Unavailable { what: "disk is full".into(), source: None };
+            || fp_store::Error::Unavailable { reason: "disk is full".into(), source: None };
         let errors = [
             Error::NotFound,
             Error::Exists,
             Error::Conflict(None),
             Error::Guard,
-            Error::Compacted { asked: Revision(1), oldest: Revision(5) },
-            Error::TooNew { asked: Revision(9), newest: Revision(5) },
+            Error::Compacted { requested: Revision(1), oldest: Revision(5) },
+            Error::TooNew { requested: Revision(9), newest: Revision(5) },
             Error::TooLarge { bytes: 9_000_000 },
             Error::Codec("x".into()),
             Error::Unreadable { key: "/registry/core/configmaps/root/n/a".into(), why: "x".into() },
@@ -146,7 +148,7 @@ mod tests {
             409 Conflict retry=0 Operation cannot be fulfilled on configmaps "a": the writer's epoch is over
             410 Expired retry=0 The resourceVersion for the provided list is too old.
             504 Timeout retry=1 Timeout: Too large resource version: 9, current: 5
-            413 RequestEntityTooLarge retry=0 Request entity too large: the stored object may have 1572864 bytes
+            413 RequestEntityTooLarge retry=0 Request entity too large: the stored object must not exceed 1572864 bytes
             500 InternalError retry=0 Internal error occurred: x
             500 InternalError retry=0 Internal error occurred: object stored at /registry/core/configmaps/root/n/a cannot be read: x; delete it with the option ignoreStoreReadErrorWithClusterBreakingPotential
             500 InternalError retry=0 Internal error occurred: the outcome of the write is unknown

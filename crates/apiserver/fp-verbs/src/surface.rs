@@ -1,4 +1,5 @@
-//! A surface is a value: what one kind of server (the shard, a virtual workspace, the cache) is.
+//! Defines [`Surface`], which bundles the components of one kind of API server, such as the shard,
+//! a virtual workspace or the cache.
 
 use std::sync::Arc;
 
@@ -9,28 +10,28 @@ use fp_schema::ResourceInfo;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
-pub use crate::conversion::memo::Memo as Converted;
+pub use crate::conversion::cache::ConversionCache;
+use crate::limits::keyed_lock::KeyedLock;
 use crate::limits::pool::Pool;
-use crate::limits::turns::Turns;
-use crate::outbound::Outbound;
 use crate::report::usage::Usage;
 use crate::request::Action;
+use crate::webhook_client::WebhookClient;
 
-/// One server's parts.
+/// The components that the verbs use to serve a request.
 #[derive(Clone)]
 pub struct Surface {
     pub directory: Arc<dyn Directory>,
     pub resolver: Arc<dyn Resolver>,
     pub authorizer: Arc<dyn fp_auth::Authorizer>,
-    /// A virtual workspace authorizes its requests with a gate. `authorizer` then only decides what
-    /// comes up along the way, such as impersonation and access reviews.
+    /// Authorizes the requests to a virtual workspace. If this is set, `authorizer` only handles
+    /// secondary checks, such as impersonation and access reviews.
     pub gate: Option<Gate>,
     pub admission: fp_admission::Chain,
     pub backend: Arc<dyn fp_registry::Backend>,
-    pub outbound: Outbound,
-    pub converted: Arc<Converted>,
-    /// Turns of writers that have had a conflict, by object.
-    pub writers: Arc<Turns<(Gr, ObjectKey)>>,
+    pub webhook_client: WebhookClient,
+    pub conversion_cache: Arc<ConversionCache>,
+    /// Per-object locks that serialize writers after a conflict.
+    pub write_locks: Arc<KeyedLock<(Gr, ObjectKey)>>,
     pub pool: Arc<Pool>,
     pub auditor: Option<Arc<fp_audit::Auditor>>,
     pub usage: Arc<Usage>,
@@ -50,25 +51,26 @@ pub struct VirtualRequest<'a> {
     pub action: &'a Action,
 }
 
-/// Where a path leads.
+/// The result of resolving a workspace path.
 #[derive(Clone, Debug)]
-pub enum Located {
+pub enum ClusterLocation {
     Cluster {
         name: ClusterName,
-        /// Marked inactive: only `/openapi` and its LogicalCluster are served.
+        /// The cluster is marked inactive, so only `/openapi` and its LogicalCluster are served.
         inactive: bool,
     },
-    /// A mounted workspace: another server's URL.
+    /// A mounted workspace, with the URL of the server that hosts it.
     Mount(String),
-    /// Exists, but is not available (503).
+    /// The workspace exists but is not available (503).
     Unavailable,
     Unknown,
 }
 
 /// Resolves workspace paths to logical clusters.
 pub trait Directory: Send + Sync + 'static {
-    /// A path of one segment that is a cluster's name needs no lookup and is always `Cluster`.
-    fn locate(&self, path: &ClusterPath) -> Located;
+    /// Resolves a path. A valid cluster name always resolves to `Cluster`, whether or not it
+    /// exists.
+    fn locate(&self, path: &ClusterPath) -> ClusterLocation;
 
     /// Returns the resource that represents a cluster in its parent. A user who may `get` that object
     /// may learn whether the cluster exists.
@@ -78,32 +80,36 @@ pub trait Directory: Send + Sync + 'static {
     /// cluster is inactive.
     fn cluster_resource(&self) -> Gvr;
 
-    /// The path of a cluster's workspace, for logs and audit events.
+    /// Returns the path of a cluster's workspace, for logs and audit events.
     fn workspace_path(&self, cluster: &ClusterName) -> Option<String>;
 
-    /// Turns true when open watches of a resource end: its cluster has become inactive or is being
-    /// deleted, or, for watches over all clusters, any has become inactive. `None`: they go on.
-    fn ends(&self, scope: &ClusterScope, gr: &Gr) -> Option<watch::Receiver<bool>>;
+    /// Returns a signal that becomes true when the open watches of a resource must close, or `None`
+    /// if they never have to.
+    ///
+    /// A watch closes when its cluster becomes inactive or is being deleted. A watch across all
+    /// clusters closes when any cluster becomes inactive.
+    fn watch_stop_signal(&self, scope: &ClusterScope, gr: &Gr) -> Option<watch::Receiver<bool>>;
 
-    /// Whether objects of a resource may be created in a cluster. In one that is gone, or whose
-    /// content is being deleted, they would stay behind.
-    fn accepts(&self, cluster: &ClusterName, gr: &Gr) -> bool;
+    /// Returns whether objects of a resource may be created in a cluster. They would be leaked in a
+    /// cluster that has been deleted or whose content is being deleted.
+    fn allows_create(&self, cluster: &ClusterName, gr: &Gr) -> bool;
 }
 
-/// What a resource request resolves to.
+/// The result of resolving a resource.
 #[derive(Clone)]
-pub enum Resolved {
+pub enum Resolution {
     Found(Arc<ResourceInfo>),
-    /// 404.
+    /// The resource does not exist (404).
     Unknown,
-    /// 503: known, but its definition is not here yet.
+    /// The resource exists, but its definition is not available yet (503).
     Unavailable(String),
 }
 
-/// Finds a resource's definition as one cluster (or all) sees it.
+/// Looks up resource definitions in one cluster or across all clusters.
 pub trait Resolver: Send + Sync + 'static {
-    /// `identity` is the export identity of a `resource:identity` URL; `partial` says that only
-    /// metadata is asked for (kcp serves that across all clusters without an identity).
+    /// Resolves a resource. `identity` is the export identity from a `resource:identity` URL.
+    /// `partial` is set for metadata-only requests, which kcp serves across all clusters without an
+    /// identity.
     fn resolve(
         &self,
         scope: &ClusterScope,
@@ -111,16 +117,20 @@ pub trait Resolver: Send + Sync + 'static {
         resource: &str,
         identity: Option<&str>,
         partial: bool,
-    ) -> Resolved;
-    /// Everything served in a cluster, in discovery order.
+    ) -> Resolution;
+    /// Returns all resources served in a cluster, in discovery order.
     fn list(&self, scope: &ClusterScope) -> Vec<Arc<ResourceInfo>>;
-    /// Changes whenever [`Resolver::list`] may answer otherwise for this cluster: discovery and
-    /// OpenAPI documents are kept by it.
+    /// Returns a value that changes whenever the result of [`Resolver::list`] may change. It is
+    /// used to invalidate cached discovery and OpenAPI documents.
     fn fingerprint(&self, scope: &ClusterScope) -> u64;
-    /// Turns true when open watches end because the resource is defined otherwise than by `info`.
-    /// `None`: they go on.
-    fn ends(&self, scope: &ClusterScope, info: &ResourceInfo) -> Option<watch::Receiver<bool>>;
-    /// Whether discovery has the form that kcp gives the APIs of a virtual workspace.
+    /// Returns a signal that becomes true when `info` is no longer the resource's definition, so
+    /// that open watches must close. Returns `None` if they never have to.
+    fn watch_stop_signal(
+        &self,
+        scope: &ClusterScope,
+        info: &ResourceInfo,
+    ) -> Option<watch::Receiver<bool>>;
+    /// Returns whether discovery uses the format of kcp's virtual workspaces.
     fn has_virtual_discovery(&self) -> bool {
         false
     }

@@ -1,9 +1,11 @@
-//! From a stored object to what a request sees: the requested version, pruned and defaulted.
+//! Prunes, defaults and converts stored objects for a request.
 //!
-//! A custom resource's stored body may predate its schema; it is pruned and defaulted on reading
-//! by the schema of the version it is stored in (apiextensions' `crdConversionRESTOptionsGetter`),
-//! and converted from that version, which need not be the one that is stored today.
-//! An entry that needs neither says so from then on, and is served by its bytes.
+//! A stored custom resource may predate its schema. On read, it is pruned and defaulted with the
+//! schema of the version it was stored in (apiextensions' `crdConversionRESTOptionsGetter`), which
+//! may differ from the current storage version. It is then converted to the requested version.
+//!
+//! An entry that needs no changes is marked as clean, and its bytes are served directly from then
+//! on.
 
 use std::sync::Arc;
 
@@ -12,108 +14,112 @@ use fp_informer::Entry;
 use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_schema::{Convert, ResourceInfo, VersionInfo};
+use fp_schema::{Converter, ResourceInfo, VersionInfo};
 
-use crate::conversion::memo::Memo as Converted;
+use crate::conversion::cache::ConversionCache;
 use crate::conversion::{self, version_of};
-use crate::outbound::Outbound;
+use crate::webhook_client::WebhookClient;
 
-/// An object in the version that was asked for.
+/// An object in the requested API version.
 #[derive(Clone)]
-pub struct View {
+pub struct ObjectView {
     pub info: Arc<ResourceInfo>,
     pub version: Arc<str>,
-    pub content: Content,
+    pub body: ObjectBody,
 }
 
 #[derive(Clone)]
-pub enum Content {
-    /// An entry whose bytes are right as they are for this version.
+pub enum ObjectBody {
+    /// An entry whose bytes can be served unchanged.
     Entry(Arc<Entry>),
-    /// A body made for this answer (converted, dry run, reviews, scale).
+    /// An object built for this response, for example by a conversion or a dry run.
     Object(Arc<Object>),
 }
 
-/// What goes down a watch.
+/// An event sent to a watcher.
 #[derive(Clone)]
 pub enum WatchEvent {
-    Added(View),
-    Modified(View),
-    Deleted(View),
-    /// `initial_events_end` carries Kubernetes' annotation.
+    Added(ObjectView),
+    Modified(ObjectView),
+    Deleted(ObjectView),
+    /// If `initial_events_end` is set, the bookmark gets the `k8s.io/initial-events-end`
+    /// annotation.
     Bookmark {
         revision: fp_base::Revision,
         initial_events_end: bool,
     },
-    /// The last one: a Status.
+    /// An error, which ends the watch.
     Error(Status),
 }
 
-/// The entries in `version`, by their bytes where they are right. `converted`: webhooks are asked
-/// only for what it does not have.
-pub async fn of_entries(
-    outbound: &Outbound,
-    converted: Option<&Converted>,
+/// Converts entries to `version`, reusing their bytes where possible. If there is a
+/// `conversion_cache`, webhooks are only called on a cache miss.
+pub async fn from_entries(
+    webhook_client: &WebhookClient,
+    conversion_cache: Option<&ConversionCache>,
     info: &Arc<ResourceInfo>,
     version: &VersionInfo,
     entries: Vec<Arc<Entry>>,
-) -> Result<Vec<View>, Status> {
-    let memo = converted.filter(|_| matches!(info.convert, Some(Convert::Webhook(_))));
-    let mut contents = Vec::with_capacity(entries.len());
-    // The places and bodies of those that are of another version.
-    let (mut places, mut foreign) = (Vec::new(), Vec::new());
+) -> Result<Vec<ObjectView>, Status> {
+    let cache = conversion_cache.filter(|_| matches!(info.convert, Some(Converter::Webhook(_))));
+    let mut bodies = Vec::with_capacity(entries.len());
+    // Collect the objects that need conversion, along with their positions.
+    let (mut indexes, mut to_convert) = (Vec::new(), Vec::new());
     for entry in entries {
-        if let Some(object) = memo.and_then(|memo| memo.get(info, version, &entry)) {
-            contents.push(Content::Object(object));
+        if let Some(object) = cache.and_then(|cache| cache.get(info, version, &entry)) {
+            bodies.push(ObjectBody::Object(object));
             continue;
         }
         match read(info, version, &entry) {
-            Read::AsIs => contents.push(Content::Entry(entry)),
-            Read::Object(object) => contents.push(Content::Object(Arc::new(object))),
-            Read::Foreign(object) => {
-                places.push(contents.len());
-                foreign.push(object);
-                contents.push(Content::Entry(entry));
+            ReadOutcome::AsIs => bodies.push(ObjectBody::Entry(entry)),
+            ReadOutcome::Object(object) => bodies.push(ObjectBody::Object(Arc::new(object))),
+            ReadOutcome::NeedsConversion(object) => {
+                indexes.push(bodies.len());
+                to_convert.push(object);
+                bodies.push(ObjectBody::Entry(entry));
             }
         }
     }
-    if !foreign.is_empty() {
-        let converted = conversion::to_version(outbound, info, foreign, version).await?;
-        for (at, object) in places.into_iter().zip(converted) {
+    if !to_convert.is_empty() {
+        let converted = conversion::to_version(webhook_client, info, to_convert, version).await?;
+        for (index, object) in indexes.into_iter().zip(converted) {
             let object = Arc::new(object);
-            if let (Some(memo), Content::Entry(entry)) = (memo, &contents[at]) {
-                memo.keep(info, version, entry, object.clone());
+            if let (Some(cache), ObjectBody::Entry(entry)) = (cache, &bodies[index]) {
+                cache.insert(info, version, entry, object.clone());
             }
-            contents[at] = Content::Object(object);
+            bodies[index] = ObjectBody::Object(object);
         }
     }
-    let view = |content| View { info: info.clone(), version: version.name.clone(), content };
-    Ok(contents.into_iter().map(view).collect())
+    let view = |body| ObjectView { info: info.clone(), version: version.name.clone(), body };
+    Ok(bodies.into_iter().map(view).collect())
 }
 
-/// The entry as an object of `version`, for a write to work on.
+/// Parses an entry and converts it to `version`, so that a write can modify it.
 pub async fn in_version(
-    outbound: &Outbound,
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     version: &VersionInfo,
     entry: &Entry,
 ) -> Result<Object, Status> {
     match read(info, version, entry) {
-        Read::AsIs => Ok(entry.object()),
-        Read::Object(object) => Ok(object),
-        Read::Foreign(object) => conversion::one(outbound, info, object, version).await,
+        ReadOutcome::AsIs => Ok(entry.object()),
+        ReadOutcome::Object(object) => Ok(object),
+        ReadOutcome::NeedsConversion(object) => {
+            conversion::convert_one(webhook_client, info, object, version).await
+        }
     }
 }
 
-/// An object of `version` in the form in which the resource is stored.
+/// Converts an object from `version` to its stored form.
 pub async fn to_storage(
-    outbound: &Outbound,
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     version: &VersionInfo,
     mut object: Object,
 ) -> Result<Object, Status> {
     if version.name != info.storage_version().name {
-        object = conversion::one(outbound, info, object, info.storage_version()).await?;
+        object =
+            conversion::convert_one(webhook_client, info, object, info.storage_version()).await?;
     }
     if is_alias(info) {
         event::to_core(&mut object);
@@ -121,9 +127,9 @@ pub async fn to_storage(
     Ok(object)
 }
 
-/// An object of `version` that is not stored, as if it had been and were read again.
-pub async fn as_if_stored(
-    outbound: &Outbound,
+/// Returns the object as it would look after being stored and read back.
+pub async fn simulate_round_trip(
+    webhook_client: &WebhookClient,
     info: &ResourceInfo,
     version: &VersionInfo,
     mut object: Object,
@@ -131,104 +137,112 @@ pub async fn as_if_stored(
     let stored = info.storage_version();
     let default = |version: &VersionInfo, object: &mut Object| {
         if let Some(schema) = &version.schema {
-            let _ = schema.default(object);
+            let _ = schema.apply_defaults(object);
         }
     };
     if version.name == stored.name || info.strategy.is_some() {
         default(version, &mut object);
         return Ok(object);
     }
-    object = conversion::one(outbound, info, object, stored).await?;
+    object = conversion::convert_one(webhook_client, info, object, stored).await?;
     default(stored, &mut object);
-    conversion::one(outbound, info, object, version).await
+    conversion::convert_one(webhook_client, info, object, version).await
 }
 
-/// What is to be done with an entry.
-enum Read {
-    /// Its bytes are right.
+/// The result of pruning and defaulting an entry.
+enum ReadOutcome {
+    /// The entry's bytes can be served unchanged.
     AsIs,
-    /// In the version that is asked for.
+    /// The object is in the requested version.
     Object(Object),
-    /// Of another version.
-    Foreign(Object),
+    /// The object is in a different version.
+    NeedsConversion(Object),
 }
 
-fn read(info: &ResourceInfo, version: &VersionInfo, entry: &Entry) -> Read {
+fn read(info: &ResourceInfo, version: &VersionInfo, entry: &Entry) -> ReadOutcome {
     if is_alias(info) {
         let mut object = entry.object();
         event::from_core(&mut object);
-        return Read::Object(object);
+        return ReadOutcome::Object(object);
     }
     let stored = info.storage_version();
     if info.strategy.is_some() {
         return if version.name == stored.name {
-            Read::AsIs
+            ReadOutcome::AsIs
         } else {
-            Read::Foreign(entry.object())
+            ReadOutcome::NeedsConversion(entry.object())
         };
     }
     if entry.is_clean(info.content_hash) {
         return if version.name == stored.name {
-            Read::AsIs
+            ReadOutcome::AsIs
         } else {
-            Read::Foreign(entry.object())
+            ReadOutcome::NeedsConversion(entry.object())
         };
     }
     let before = entry.object();
     let from = version_of(before.api_version());
     let mut object = before.clone();
     if let Some(schema) = info.version(from).and_then(|v| v.schema.as_ref()) {
-        // Invalid metadata of an old body is dropped, so there is no error.
+        // This cannot fail, because invalid metadata in stored objects is dropped.
         let _ = schema.decode(&mut object, false, true);
         // If the defaults exceed their limit, serve the object without the rest of them.
-        let _ = schema.default(&mut object);
+        let _ = schema.apply_defaults(&mut object);
     }
     if object.generation() == 0 {
-        // Very old objects have none.
+        // Very old objects have no generation.
         object.set_meta("generation", 1);
     }
     if from != &*version.name {
-        return Read::Foreign(object);
+        return ReadOutcome::NeedsConversion(object);
     }
     if object == before && from == &*stored.name {
         entry.mark_clean(info.content_hash);
-        return Read::AsIs;
+        return ReadOutcome::AsIs;
     }
-    Read::Object(object)
+    ReadOutcome::Object(object)
 }
 
-/// The entry in `version`, when that takes no call to anyone.
-pub fn without_calls(info: &ResourceInfo, version: &VersionInfo, entry: &Entry) -> Option<Object> {
+/// Reads an entry for matching field selectors. Returns `None` if that requires a conversion
+/// webhook.
+pub fn read_without_webhook(
+    info: &ResourceInfo,
+    version: &VersionInfo,
+    entry: &Entry,
+) -> Option<Object> {
     match read(info, version, entry) {
-        Read::AsIs => Some(entry.object()),
-        Read::Object(object) => Some(object),
-        Read::Foreign(_) if matches!(info.convert, Some(Convert::Webhook(_))) => None,
-        // What is selected by is the same in all versions.
-        Read::Foreign(object) => Some(object),
+        ReadOutcome::AsIs => Some(entry.object()),
+        ReadOutcome::Object(object) => Some(object),
+        ReadOutcome::NeedsConversion(_) if matches!(info.convert, Some(Converter::Webhook(_))) => {
+            None
+        }
+        // Without a webhook, selectable fields are the same in all versions.
+        ReadOutcome::NeedsConversion(object) => Some(object),
     }
 }
 
-/// Whether the entry's bytes are of the version that is stored today.
-pub fn is_current(info: &ResourceInfo, entry: &Entry) -> bool {
+/// Returns whether the entry is in the current storage version.
+pub fn is_in_storage_version(info: &ResourceInfo, entry: &Entry) -> bool {
     entry.is_clean(info.content_hash)
         || version_of(entry.object().api_version()) == &*info.storage_version().name
 }
 
-/// Events of `events.k8s.io` are stored, and kept in memory, as core events.
+/// Returns whether the resource is stored as another resource. `events.k8s.io` events are stored
+/// and cached as core events.
 pub fn is_alias(info: &ResourceInfo) -> bool {
     fp_builtin::stored_as(info).is_some()
 }
 
-/// An object made for this answer, which is in `version` already.
-pub fn of_object(info: &Arc<ResourceInfo>, version: &VersionInfo, object: Object) -> View {
-    View {
+/// Wraps an object that is already in `version`.
+pub fn from_object(info: &Arc<ResourceInfo>, version: &VersionInfo, object: Object) -> ObjectView {
+    ObjectView {
         info: info.clone(),
         version: version.name.clone(),
-        content: Content::Object(Arc::new(object)),
+        body: ObjectBody::Object(Arc::new(object)),
     }
 }
 
-/// Writes the revision of a change into an object.
+/// Sets an object's resourceVersion.
 pub fn with_revision(mut object: Object, revision: fp_base::Revision) -> Object {
     object.set_meta("resourceVersion", revision.to_string());
     object

@@ -9,6 +9,6 @@ pub(crate) mod metadata;
 pub(crate) mod namespace;
 pub(crate) mod patch;
 pub(crate) mod replicas;
-pub(crate) mod rounds;
+pub(crate) mod retry;
 pub(crate) mod steps;
 pub(crate) mod update;

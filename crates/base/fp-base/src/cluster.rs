@@ -1,15 +1,15 @@
 //! Logical cluster names and workspace paths.
 //!
-//! Rules: kcp's `core/v3/logicalcluster` (a name is `system:` and anything, or a DNS label of at
-//! least two characters; a path is labels joined by `:`).
+//! The syntax follows kcp's `core/v3/logicalcluster`. A name either starts with `system:` or is a
+//! DNS label of at least two characters. A path is a sequence of labels joined by `:`.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// The longest path that is accepted, in bytes: longer than any that fits in kcp's own index.
+/// The maximum length of a path. This is longer than any path that fits in kcp's index.
 pub const PATH_BYTES_MAX: usize = 4096;
 
-/// Why a string is no cluster name or path.
+/// An invalid cluster name or workspace path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("{0:?} is not a logical cluster name")]
@@ -18,31 +18,32 @@ pub enum Error {
     Path(String),
 }
 
-/// A logical cluster's name: what stands in a storage key. Never a path.
+/// The name of a logical cluster, as used in storage keys. This is never a path.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterName(Arc<str>);
 
 impl ClusterName {
-    /// Parses a name; a path of several segments is refused.
+    /// Parses a name. Rejects paths with more than one segment.
     pub fn parse(text: &str) -> Result<Self, Error> {
         if is_name(text) { Ok(Self(text.into())) } else { Err(Error::Name(text.to_owned())) }
     }
 
-    /// The cluster of the root workspace.
+    /// Returns the name of the root workspace's cluster.
     pub fn root() -> Self {
         Self("root".into())
     }
 
-    /// A system cluster, `system:<what>`.
-    pub fn system(what: &str) -> Self {
-        Self(format!("system:{what}").into())
+    /// Returns the name `system:<suffix>`.
+    pub fn system(suffix: &str) -> Self {
+        Self(format!("system:{suffix}").into())
     }
 
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// System clusters hold what a shard needs for itself; only `system:masters` reach them.
+    /// Returns whether this is a system cluster. System clusters hold a shard's internal objects,
+    /// and only `system:masters` can access them.
     pub fn is_system(&self) -> bool {
         self.0.starts_with("system:")
     }
@@ -60,7 +61,7 @@ impl fmt::Debug for ClusterName {
     }
 }
 
-/// A workspace path as users write it: `root:acme:team-a`. One segment may also be a cluster name.
+/// A workspace path, such as `root:acme:team-a`. A single-segment path may also be a cluster name.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterPath(Arc<str>);
 
@@ -76,27 +77,27 @@ impl ClusterPath {
         &self.0
     }
 
-    /// The name, when the path has one segment that is a valid one.
+    /// Converts the path to a cluster name if it is a valid name.
     pub fn as_name(&self) -> Option<ClusterName> {
         is_name(&self.0).then(|| ClusterName(self.0.clone()))
     }
 
-    /// The path above, and the last segment. `None` for a path of one segment.
+    /// Returns the parent path and the last segment, or `None` for a single-segment path.
     pub fn split_last(&self) -> Option<(ClusterPath, &str)> {
         if is_system(&self.0) {
             return None;
         }
-        self.0.rsplit_once(':').map(|(up, last)| (Self(up.into()), last))
+        self.0.rsplit_once(':').map(|(parent, last)| (Self(parent.into()), last))
     }
 
-    /// The path one below.
+    /// Returns the path with `segment` appended.
     pub fn join(&self, segment: &str) -> Result<Self, Error> {
         Self::parse(&format!("{}:{segment}", self.0))
     }
 
     pub fn segments(&self) -> impl Iterator<Item = &str> {
-        let whole = is_system(&self.0);
-        self.0.split(move |c| c == ':' && !whole)
+        let is_single_segment = is_system(&self.0);
+        self.0.split(move |c| c == ':' && !is_single_segment)
     }
 }
 
@@ -118,7 +119,7 @@ impl fmt::Debug for ClusterPath {
     }
 }
 
-/// What one request may touch: one cluster, or (list and watch only) all of them.
+/// The clusters that a request can access: a single cluster or, for list and watch, all clusters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClusterScope {
     One(ClusterName),
@@ -126,7 +127,7 @@ pub enum ClusterScope {
 }
 
 impl ClusterScope {
-    /// The one cluster, if it is one.
+    /// Returns the cluster name, or `None` if the scope covers all clusters.
     pub fn one(&self) -> Option<&ClusterName> {
         match self {
             Self::One(name) => Some(name),
@@ -142,7 +143,8 @@ impl ClusterScope {
     }
 }
 
-/// The longest cluster name, in bytes. kcp's labels stop at 63; system names are as long as a name.
+/// The maximum length of a system cluster name, which is the same as for object names. Other
+/// cluster names are limited to 63 bytes.
 const NAME_BYTES_MAX: usize = 253;
 
 fn is_system(text: &str) -> bool {
@@ -159,12 +161,12 @@ fn is_name(text: &str) -> bool {
 }
 
 fn is_segment(text: &str) -> bool {
-    let inner = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
+    let is_alphanumeric = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     let bytes = text.as_bytes();
     (1..=63).contains(&bytes.len())
-        && bytes.iter().all(|b| inner(*b) || *b == b'-')
-        && inner(bytes[0])
-        && inner(bytes[bytes.len() - 1])
+        && bytes.iter().all(|b| is_alphanumeric(*b) || *b == b'-')
+        && is_alphanumeric(bytes[0])
+        && is_alphanumeric(bytes[bytes.len() - 1])
 }
 
 #[cfg(test)]
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names() {
+    fn parses_names() {
         for good in ["root", "2uqs24hp209i7ju0", "system:admin", "system:cache:server", "a1"] {
             assert_eq!(ClusterName::parse(good).unwrap().as_str(), good);
         }
@@ -196,11 +198,11 @@ mod tests {
     }
 
     #[test]
-    fn paths() {
+    fn parses_paths() {
         let path = ClusterPath::parse("root:acme:team-a").unwrap();
         assert!(path.as_name().is_none());
-        let (up, last) = path.split_last().unwrap();
-        assert_eq!((up.as_str(), last), ("root:acme", "team-a"));
+        let (parent, last) = path.split_last().unwrap();
+        assert_eq!((parent.as_str(), last), ("root:acme", "team-a"));
         assert_eq!(path.segments().count(), 3);
         assert_eq!(ClusterPath::parse("system:cache:server").unwrap().segments().count(), 1);
         for bad in ["", ":", "root:", ":root", "root::a", "Root", "root:.."] {

@@ -1,21 +1,21 @@
-//! A queue whose keys take turns, so that nobody who adds much delays the others.
+//! A queue that serves keys round-robin, so that a key with many items cannot starve the others.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::Hash;
 
-/// What has the same key comes in the order in which it was added.
+/// A round-robin queue. Items with the same key are popped in FIFO order.
 #[derive(Debug)]
 pub struct FairQueue<K, T> {
-    /// None is empty.
-    of_key: HashMap<K, VecDeque<T>>,
-    /// The keys, the next one first.
-    turns: VecDeque<K>,
+    /// The queued items of each key. Empty queues are removed.
+    by_key: HashMap<K, VecDeque<T>>,
+    /// The keys that have items, in the order in which they will be served.
+    key_order: VecDeque<K>,
     len: usize,
 }
 
 impl<K, T> Default for FairQueue<K, T> {
     fn default() -> Self {
-        Self { of_key: HashMap::new(), turns: VecDeque::new(), len: 0 }
+        Self { by_key: HashMap::new(), key_order: VecDeque::new(), len: 0 }
     }
 }
 
@@ -29,40 +29,40 @@ impl<K: Clone + Eq + Hash, T> FairQueue<K, T> {
     }
 
     pub fn len_of(&self, key: &K) -> usize {
-        self.of_key.get(key).map_or(0, VecDeque::len)
+        self.by_key.get(key).map_or(0, VecDeque::len)
     }
 
-    /// Gives memory back that more than `capacity` keys have needed.
+    /// Shrinks the allocations to fit `capacity` keys, if possible.
     pub fn shrink_to(&mut self, capacity: usize) {
-        self.of_key.shrink_to(capacity);
-        self.turns.shrink_to(capacity);
+        self.by_key.shrink_to(capacity);
+        self.key_order.shrink_to(capacity);
     }
 
     pub fn push(&mut self, key: &K, item: T) {
         self.len += 1;
-        match self.of_key.get_mut(key) {
+        match self.by_key.get_mut(key) {
             Some(items) => items.push_back(item),
             None => {
-                self.of_key.insert(key.clone(), [item].into());
-                self.turns.push_back(key.clone());
+                self.by_key.insert(key.clone(), [item].into());
+                self.key_order.push_back(key.clone());
             }
         }
     }
 
     pub fn pop(&mut self) -> Option<T> {
-        self.pop_of(|_| true)
+        self.pop_matching(|_| true)
     }
 
-    /// The next item whose key fits.
-    pub fn pop_of(&mut self, fits: impl Fn(&K) -> bool) -> Option<T> {
-        let at = self.turns.iter().position(fits)?;
-        let key = self.turns.remove(at)?;
-        let items = self.of_key.get_mut(&key)?;
+    /// Removes and returns the next item whose key satisfies `predicate`.
+    pub fn pop_matching(&mut self, predicate: impl Fn(&K) -> bool) -> Option<T> {
+        let index = self.key_order.iter().position(predicate)?;
+        let key = self.key_order.remove(index)?;
+        let items = self.by_key.get_mut(&key)?;
         let item = items.pop_front();
         if items.is_empty() {
-            self.of_key.remove(&key);
+            self.by_key.remove(&key);
         } else {
-            self.turns.push_back(key);
+            self.key_order.push_back(key);
         }
         self.len -= 1;
         item
@@ -74,16 +74,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_take_turns() {
+    fn pops_keys_round_robin() {
         let mut queue = FairQueue::default();
         for (key, item) in ["a1", "a2", "a3", "b4", "c5", "b6"].map(|text| text.split_at(1)) {
             queue.push(&key, item);
         }
         assert_eq!((queue.len(), queue.len_of(&"a"), queue.len_of(&"x")), (6, 3, 0));
-        assert_eq!(queue.pop_of(|key| *key == "b"), Some("4"));
-        assert_eq!(queue.pop_of(|key| *key == "x"), None);
+        assert_eq!(queue.pop_matching(|key| *key == "b"), Some("4"));
+        assert_eq!(queue.pop_matching(|key| *key == "x"), None);
         let rest: Vec<_> = std::iter::from_fn(|| queue.pop()).collect();
         assert_eq!(rest, ["1", "5", "6", "2", "3"]);
-        assert!(queue.is_empty() && queue.of_key.is_empty() && queue.turns.is_empty());
+        assert!(queue.is_empty() && queue.by_key.is_empty() && queue.key_order.is_empty());
     }
 }

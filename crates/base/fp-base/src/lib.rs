@@ -1,8 +1,10 @@
-//! Names: clusters, paths, resources, revisions, identities, and the one URL parser.
+//! Identifier types (clusters, paths, resources, revisions, export identities) and the shared URL
+//! parser.
 //!
-//! Invariant: an identity is parsed once, at the edge; inside the house it is a type, never a
-//! `String`.
-//! Deliberately absent: async, I/O, JSON.
+//! Identifiers are parsed once, at the edge. From there on they are passed around as these types,
+//! never as `String`s.
+//!
+//! This crate does not use async, I/O or JSON.
 
 pub mod cluster;
 mod error;

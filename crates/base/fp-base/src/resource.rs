@@ -1,4 +1,4 @@
-//! Group, version, resource and kind, in the combinations that Kubernetes names.
+//! The combinations of API group, version, resource and kind that Kubernetes uses.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ impl Gr {
     }
 }
 
-/// `resource.group`, or the resource alone in the core group (Kubernetes' `GroupResource.String`).
+/// Formats as `resource.group`, or just `resource` for the core group, like Kubernetes'
+/// `GroupResource.String`.
 impl fmt::Display for Gr {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.group.is_empty() {
@@ -57,7 +58,8 @@ impl Gv {
         Self { group: group.into(), version: version.into() }
     }
 
-    /// Splits an `apiVersion`: `v1`, `apps/v1`. More than one `/` is no apiVersion.
+    /// Parses an `apiVersion` such as `v1` or `apps/v1`. Returns `None` if it contains more than
+    /// one `/`.
     pub fn parse(api_version: &str) -> Option<Self> {
         match api_version.split_once('/') {
             None => Some(Self::new("", api_version)),
@@ -67,7 +69,7 @@ impl Gv {
     }
 }
 
-/// `group/version`, or the version alone in the core group.
+/// Formats as `group/version`, or just `version` for the core group.
 impl fmt::Display for Gv {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.group.is_empty() {

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// A point in the store's history: the id of kine's row, etcd's mod revision, Kubernetes'
-/// resourceVersion. Grows with every write; 0 means "none yet".
+/// A point in the store's history, equivalent to a kine row id, an etcd mod revision or a
+/// Kubernetes resourceVersion. It increases with every write. Zero means "no revision yet".
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Revision(pub i64);
 

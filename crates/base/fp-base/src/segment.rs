@@ -3,12 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// An APIExport's identity: the hex SHA-256 of its secret key, a segment of storage keys.
+/// The identity of an APIExport, which is the hex-encoded SHA-256 of its secret key. It appears as
+/// a segment in storage keys.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Identity(Arc<str>);
 
 impl Identity {
-    /// 64 lower-case hex digits, else `None`.
+    /// Parses an identity. Returns `None` unless `text` consists of 64 lowercase hex digits.
     pub fn parse(text: &str) -> Option<Self> {
         let hex = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
         (text.len() == 64 && text.bytes().all(hex)).then(|| Self(text.into()))

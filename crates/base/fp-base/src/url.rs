@@ -1,14 +1,15 @@
-//! The one URL parser: a request target becomes a cluster and a route, or is refused.
+//! Parses an HTTP request target into a cluster and a route.
 //!
-//! Routers and shards call the same two functions, so they cannot disagree about a target.
-//! What is not canonical (an encoded slash, a dot segment, an empty segment, a backslash, NUL, a
-//! second percent encoding) is refused, never redirected: `docs/guide` lists the forms.
+//! Routers and shards share this parser, so they cannot disagree about the meaning of a URL.
+//! Non-canonical targets are rejected, never redirected. These include encoded slashes, dot
+//! segments, empty segments, backslashes, NUL and double percent-encoding. `docs/guide` has the
+//! full list.
 
 use std::borrow::Cow;
 
 use crate::cluster::ClusterPath;
 
-/// The longest request target that is read, in bytes.
+/// The maximum length of a request target.
 pub const TARGET_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,14 +20,14 @@ pub enum Error {
     Cluster(String),
 }
 
-/// The cluster part of a target.
+/// The cluster part of a request URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterRef {
     /// No `/clusters/` prefix.
     None,
     /// `/clusters/*`.
     All,
-    /// A name or a path; which of both, only a lookup tells when it has one segment.
+    /// A cluster name or a workspace path. With a single segment, it takes a lookup to tell which.
     Path(ClusterPath),
 }
 
@@ -43,17 +44,17 @@ impl ClusterRef {
     }
 }
 
-/// A request target, taken apart and percent-decoded.
+/// A parsed request URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Target {
+pub struct RequestUrl {
     pub cluster: ClusterRef,
-    /// The path below the cluster, decoded, beginning with `/`.
+    /// The percent-decoded path after the cluster prefix. It starts with `/`.
     pub path: String,
-    /// The query as it was sent, still encoded.
+    /// The raw query string, still percent-encoded.
     pub query: Option<String>,
 }
 
-/// What a path below a cluster names.
+/// The endpoint that a path within a cluster refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Route {
     /// `/api` or `/apis`, `/apis/<group>`, `/api/v1`, `/apis/<group>/<version>`.
@@ -76,18 +77,18 @@ pub enum Discovery {
 pub struct ResourcePath {
     pub group: String,
     pub version: String,
-    /// As in the URL: `widgets`, or `widgets:<identity>` (see [`ResourcePath::identity`]).
+    /// The plural resource name, without any `:<identity>` suffix (see [`ResourcePath::identity`]).
     pub resource: String,
     /// The export identity after a `:` in the resource segment.
     pub identity: Option<String>,
     pub namespace: Option<String>,
     pub name: Option<String>,
-    /// `status`, `scale`, ...; further segments are joined with `/`.
+    /// The subresource, such as `status` or `scale`. Any further segments are joined with `/`.
     pub subresource: Option<String>,
 }
 
 impl std::fmt::Display for ResourcePath {
-    /// Writes the path below the cluster, without the identity.
+    /// Formats the path without the cluster prefix and the identity.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &*self.group {
             "" => write!(f, "/api/{}", self.version)?,
@@ -99,12 +100,12 @@ impl std::fmt::Display for ResourcePath {
     }
 }
 
-/// Takes a request target (origin form) apart.
-pub fn parse(target: &str) -> Result<Target, Error> {
+/// Parses a request target in origin form.
+pub fn parse(target: &str) -> Result<RequestUrl, Error> {
     let (decoded, query) = decode(target)?;
     let (cluster, path) = split_cluster(&decoded);
     let cluster = ClusterRef::parse(cluster)?;
-    Ok(Target { cluster, path: path.to_owned(), query: query.map(str::to_owned) })
+    Ok(RequestUrl { cluster, path: path.to_owned(), query: query.map(str::to_owned) })
 }
 
 /// Splits a request target into its decoded path and its query, which stays encoded.
@@ -155,13 +156,13 @@ fn decode_segment(segment: &str) -> Result<String, Error> {
             let hex = |b: Option<u8>| b.and_then(|b| (b as char).to_digit(16));
             match (hex(rest.next()), hex(rest.next())) {
                 (Some(hi), Some(lo)) => (hi * 16 + lo) as u8,
-                _ => return Err(Error::NotCanonical("it has a broken percent encoding")),
+                _ => return Err(Error::NotCanonical("it has an invalid percent encoding")),
             }
         } else {
             b
         };
         match byte {
-            b'/' | b'\\' => return Err(Error::NotCanonical("a segment holds a slash")),
+            b'/' | b'\\' => return Err(Error::NotCanonical("a segment contains a slash")),
             b'%' => return Err(Error::NotCanonical("it is encoded twice")),
             0..=0x1f | 0x7f => return Err(Error::NotCanonical("it has a control character")),
             _ => bytes.push(byte),
@@ -173,16 +174,17 @@ fn decode_segment(segment: &str) -> Result<String, Error> {
 /// Splits `/clusters/<cluster>` off a decoded path.
 pub fn split_cluster(path: &str) -> (Option<&str>, &str) {
     let Some(rest) = path.strip_prefix("/clusters/") else { return (None, path) };
-    let (cluster, below) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
-    (Some(cluster), below)
+    let (cluster, tail) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+    (Some(cluster), tail)
 }
 
-/// Whether a path concerns the whole server. It is authorized in `root`, and no workspace has it.
+/// Returns whether a path applies to the whole server. Such paths are authorized in `root` and are
+/// not served in workspaces.
 pub fn is_shard_path(path: &str) -> bool {
     matches!(path, "/metrics" | "/metrics/") || path.starts_with("/debug/pprof")
 }
 
-/// What `path` (below the cluster, from [`parse`]) names. Rules: apiserver's
+/// Determines the route for a path that [`parse`] returned. Follows apiserver's
 /// `endpoints/request/requestinfo.go`.
 pub fn route(path: &str) -> Route {
     let trimmed = path.trim_end_matches('/');
@@ -204,43 +206,44 @@ pub fn route(path: &str) -> Route {
         let (group, version) = (group.to_owned(), version.to_owned());
         return Route::Discovery(Discovery::Resources { group, version });
     }
-    let mut found =
+    let mut parsed =
         ResourcePath { group: group.into(), version: version.into(), ..Default::default() };
-    let own = ["status", "finalize"];
+    let namespace_subresources = ["status", "finalize"];
     let rest = match rest.as_slice() {
         // `namespaces/<ns>` and its subresources are requests for the namespace itself.
         ["namespaces", _] => &rest[..],
-        ["namespaces", ns, sub] if own.contains(sub) => {
-            found.namespace = Some((*ns).to_owned());
+        ["namespaces", ns, sub] if namespace_subresources.contains(sub) => {
+            parsed.namespace = Some((*ns).to_owned());
             &rest[..]
         }
-        ["namespaces", ns, below @ ..] => {
-            found.namespace = Some((*ns).to_owned());
-            below
+        ["namespaces", ns, tail @ ..] => {
+            parsed.namespace = Some((*ns).to_owned());
+            tail
         }
         _ => &rest[..],
     };
     if rest.len() == 2 && rest[0] == "namespaces" {
-        found.namespace = Some(rest[1].to_owned());
+        parsed.namespace = Some(rest[1].to_owned());
     }
     match rest.first().unwrap_or(&"").split_once(':') {
         Some((resource, identity)) => {
-            found.resource = resource.to_owned();
-            found.identity = Some(identity.to_owned());
+            parsed.resource = resource.to_owned();
+            parsed.identity = Some(identity.to_owned());
         }
-        None => found.resource = (*rest.first().unwrap_or(&"")).to_owned(),
+        None => parsed.resource = (*rest.first().unwrap_or(&"")).to_owned(),
     }
-    found.name = rest.get(1).map(|s| (*s).to_owned());
+    parsed.name = rest.get(1).map(|s| (*s).to_owned());
     if rest.len() > 2 {
-        found.subresource = Some(rest[2..].join("/"));
+        parsed.subresource = Some(rest[2..].join("/"));
     }
-    Route::Resource(found)
+    Route::Resource(parsed)
 }
 
-/// The pairs of a query string, decoded (`+` is a space), in order. Go's `url.ParseQuery` skips
-/// pairs that do not decode; so do we.
+/// Decodes a query string into key-value pairs, in order, treating `+` as a space. Skips malformed
+/// pairs, like Go's `url.ParseQuery`.
 pub fn query_pairs(query: &str) -> Vec<(String, String)> {
-    let decode = |text: &str| decoded(text.bytes().map(|b| if b == b'+' { b' ' } else { b }));
+    let decode =
+        |text: &str| percent_decode_bytes(text.bytes().map(|b| if b == b'+' { b' ' } else { b }));
     query
         .split('&')
         .filter(|pair| !pair.is_empty() && !pair.contains(';'))
@@ -251,13 +254,13 @@ pub fn query_pairs(query: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Replaces escapes such as `%41`. Returns `None` if an escape is broken or the result is not
+/// Decodes escapes such as `%41`. Returns `None` if an escape is malformed or the result is not
 /// UTF-8.
-pub fn percent_decoded(text: &str) -> Option<String> {
-    decoded(text.bytes())
+pub fn percent_decode(text: &str) -> Option<String> {
+    percent_decode_bytes(text.bytes())
 }
 
-fn decoded(mut text: impl Iterator<Item = u8>) -> Option<String> {
+fn percent_decode_bytes(mut text: impl Iterator<Item = u8>) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.size_hint().0);
     while let Some(byte) = text.next() {
         bytes.push(match byte {
@@ -272,30 +275,30 @@ fn decoded(mut text: impl Iterator<Item = u8>) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Splits the password off the URL of a database, where it follows the user or is the parameter
-/// `password`. Returns `None` if the text is not a URL.
+/// Splits a database URL into the URL without its password, and the password. The password can
+/// follow the user name or be the `password` query parameter. Returns `None` if `url` is not a URL.
 pub fn split_password(url: &str) -> Option<(String, Option<String>)> {
     let (scheme, rest) = url.split_once("://")?;
     let (main, query) = rest.split_once('?').unwrap_or((rest, ""));
     let mut password = None;
-    // A password may hold any character; the host has no `@`.
+    // Split at the last `@`, because the password may contain one but the host cannot.
     let main = match main.rsplit_once('@') {
         Some((user, host)) => {
-            let (user, given) = user.split_once(':').unwrap_or((user, ""));
-            password = percent_decoded(given).filter(|given| !given.is_empty());
+            let (user, encoded) = user.split_once(':').unwrap_or((user, ""));
+            password = percent_decode(encoded).filter(|encoded| !encoded.is_empty());
             format!("{user}@{host}")
         }
         None => main.to_owned(),
     };
-    let mut kept = Vec::new();
+    let mut other_params = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         match pair.strip_prefix("password=") {
-            Some(given) => password = percent_decoded(given),
-            None => kept.push(pair),
+            Some(encoded) => password = percent_decode(encoded),
+            None => other_params.push(pair),
         }
     }
-    let mark = if kept.is_empty() { "" } else { "?" };
-    Some((format!("{scheme}://{main}{mark}{}", kept.join("&")), password))
+    let separator = if other_params.is_empty() { "" } else { "?" };
+    Some((format!("{scheme}://{main}{separator}{}", other_params.join("&")), password))
 }
 
 #[cfg(test)]
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn targets() {
+    fn parses_and_routes_targets() {
         check(
             "/clusters/root:acme/api/v1/namespaces/default/configmaps/a",
             "root:acme /v1 configmaps ns=default name=a sub=",
@@ -359,18 +362,18 @@ mod tests {
     }
 
     #[test]
-    fn refused() {
+    fn rejects_invalid_targets() {
         for (target, why) in [
-            ("/clusters/root%2Fapi/v1", "a segment holds a slash"),
+            ("/clusters/root%2Fapi/v1", "a segment contains a slash"),
             ("/clusters/%2e%2e/api", "it has a dot segment"),
             ("/clusters/root/../api", "it has a dot segment"),
             ("/clusters//api", "it has an empty segment"),
             ("//api", "it has an empty segment"),
             ("/./api", "it has a dot segment"),
-            ("/a\\b", "a segment holds a slash"),
+            ("/a\\b", "a segment contains a slash"),
             ("/a%00", "it has a control character"),
             ("/a%252f", "it is encoded twice"),
-            ("/a%zz", "it has a broken percent encoding"),
+            ("/a%zz", "it has an invalid percent encoding"),
         ] {
             check(target, &format!("error: the request target is not canonical: {why}"));
         }

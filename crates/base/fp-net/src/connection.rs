@@ -1,8 +1,8 @@
-//! One connection, from its first byte to its end.
+//! Serves a single HTTP/1 or HTTP/2 connection.
 //!
-//! A handler that sets `Connection: close` wants the client to go elsewhere with its next request,
-//! in either version of HTTP: on HTTP/2 the header is taken off and GOAWAY sent (as Go's
-//! `net/http` does).
+//! In both versions, a handler can set `Connection: close` to make the client reconnect for its
+//! next request. On HTTP/2, the header is removed and a GOAWAY is sent instead, as in Go's
+//! `net/http`.
 
 use std::convert::Infallible;
 use std::future::{Future, poll_fn};
@@ -23,22 +23,22 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 
-use crate::cutoff::{BlocksConnection, Cut, Cutoff, Streams};
-use crate::farewell::{Farewell, Leaving, Left, leaves};
+use crate::cutoff::{BlocksConnection, Cutoff, CutoffMode, Streams};
+use crate::goaway::{GoawayScheduler, ShutdownHandle, ShutdownSignal, wait_for_shutdown};
 use crate::limits;
-use crate::phase::{Answering, At, Clock, Phase};
+use crate::phase::{ConnectionPhase, InFlightGuard, PhaseTimer, PhaseTracker};
 use crate::stream::Stream;
 use crate::tls::Peer;
-use crate::unsent::Unsent;
+use crate::unsent::UnsentTracker;
 
-/// Serves requests until the client or the server has left.
+/// Serves requests until either side closes the connection.
 pub(crate) async fn serve<S, H, F, B>(
     stream: Stream<S>,
     h2: bool,
     peer: Arc<Peer>,
     streams_max: u32,
     handler: H,
-    leaving: Leaving,
+    shutdown: ShutdownHandle,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     H: Fn(Request<Incoming>, Arc<Peer>) -> F + Clone + Send + Sync + 'static,
@@ -47,12 +47,12 @@ pub(crate) async fn serve<S, H, F, B>(
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let addr = peer.addr;
-    let ended = if h2 {
-        serve_h2(stream, peer, streams_max, handler, leaving).await
+    let result = if h2 {
+        serve_h2(stream, peer, streams_max, handler, shutdown).await
     } else {
-        serve_h1(stream, peer, handler, leaving.left).await
+        serve_h1(stream, peer, handler, shutdown.signal).await
     };
-    if let Err(error) = ended {
+    if let Err(error) = result {
         tracing::debug!(%addr, %error, "connection ended");
     }
 }
@@ -62,7 +62,7 @@ async fn serve_h2<S, H, F, B>(
     peer: Arc<Peer>,
     streams_max: u32,
     handler: H,
-    leaving: Leaving,
+    shutdown: ShutdownHandle,
 ) -> hyper::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -71,27 +71,28 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let Leaving { left, untold } = leaving;
-    let (say, said) = watch::channel(false);
-    let farewell = Arc::new(Farewell::new(left.clone(), said));
-    let unsent = Arc::<Unsent>::default();
+    let ShutdownHandle { signal: left, goaway_pending: untold } = shutdown;
+    let (goaway_queued_tx, goaway_queued_rx) = watch::channel(false);
+    let goaway = Arc::new(GoawayScheduler::new(left.clone(), goaway_queued_rx));
+    let unsent = Arc::<UnsentTracker>::default();
     let streams = Arc::new(Mutex::new(Streams::new()));
     let service = service_fn(|mut request: Request<Incoming>| {
-        let (farewell, unsent) = (farewell.clone(), unsent.clone());
-        farewell.request();
+        let (goaway, unsent) = (goaway.clone(), unsent.clone());
+        goaway.on_request();
         if streams.lock().needs_cutoff() {
             request.extensions_mut().insert(BlocksConnection);
         }
-        // The handler's future is large. Boxed, it is freed before the response has been sent.
-        let answer = Box::pin(handler(request, peer.clone()));
+        // The handler's future is large. Boxing it lets us free it before the response body is
+        // sent.
+        let handler_future = Box::pin(handler(request, peer.clone()));
         async move {
-            let mut response = answer.await;
-            let closes = closes(response.headers());
-            if closes {
+            let mut response = handler_future.await;
+            let should_close = has_connection_close(response.headers());
+            if should_close {
                 response.headers_mut().remove(CONNECTION);
             }
-            farewell.before(closes).await;
-            Ok::<_, Infallible>(response.map(|body| unsent.follow(body)))
+            goaway.before_response(should_close).await;
+            Ok::<_, Infallible>(response.map(|body| unsent.track(body)))
         }
     });
     let mut io = Cutoff::new(stream.http2(), streams.clone());
@@ -99,40 +100,50 @@ where
     let mut serving = Box::pin(builder.serve_connection(TokioIo::new(&mut io), service));
     let until_done = async {
         tokio::select! {
-            ended = serving.as_mut() => return Some(ended),
-            () = farewell.wanted() => {}
+            result = serving.as_mut() => return Some(result),
+            () = goaway.wait_until_needed() => {}
         }
         if streams.lock().needs_cutoff() {
-            say.send_replace(true);
-            return cut_off(serving.as_mut(), &streams, Leaving { left, untold }).await;
+            goaway_queued_tx.send_replace(true);
+            return cut_off(
+                serving.as_mut(),
+                &streams,
+                ShutdownHandle { signal: left, goaway_pending: untold },
+            )
+            .await;
         }
-        let pauses = if streams.lock().is_node() { limits::LONG_PAUSES } else { limits::PAUSES };
+        let pauses = if streams.lock().is_node() {
+            limits::LONG_GOAWAY_PAUSES
+        } else {
+            limits::GOAWAY_PAUSES
+        };
         tokio::select! {
-            ended = serving.as_mut() => return Some(ended),
-            () = farewell.pause(pauses) => {}
+            result = serving.as_mut() => return Some(result),
+            () = goaway.wait_for_pause(pauses) => {}
         }
-        // GOAWAY for all streams to come, a ping, and after its answer a GOAWAY that names the last.
+        // hyper sends a GOAWAY with the maximum stream id and a PING. Once the PING is
+        // acknowledged, it sends a second GOAWAY with the real last stream id.
         serving.as_mut().graceful_shutdown();
-        say.send_replace(true);
+        goaway_queued_tx.send_replace(true);
         drop(untold);
-        // A client without a request may be about to send one, or may never do so.
-        match timeout(limits::NEW_GRACE, serving.as_mut()).await {
-            Err(_) if farewell.begun() => Some(serving.as_mut().await),
-            ended => Some(ended.unwrap_or(Ok(()))),
+        // A client that has not sent a request yet may be about to, but we cannot wait forever.
+        match timeout(limits::FIRST_REQUEST_GRACE, serving.as_mut()).await {
+            Err(_) if goaway.has_seen_request() => Some(serving.as_mut().await),
+            result => Some(result.unwrap_or(Ok(()))),
         }
     };
     tokio::select! {
-        ended = until_done => if let Some(ended) = ended {
-            return ended;
+        result = until_done => if let Some(result) = result {
+            return result;
         },
-        () = unsent.too_long() => {
-            tracing::debug!("the client of a connection does not read");
+        () = unsent.wait_for_stall() => {
+            tracing::debug!("closing a connection whose client is not reading");
             serving.as_mut().graceful_shutdown();
             return timeout(limits::CLOSE_TIMEOUT, serving).await.unwrap_or(Ok(()));
         }
     }
     drop(serving);
-    // This only fails if the client has gone.
+    // This only fails if the client has disconnected.
     let _ = timeout(limits::CLOSE_TIMEOUT, io.finish()).await;
     Ok(())
 }
@@ -141,15 +152,15 @@ where
 async fn cut_off<F: Future>(
     mut serving: Pin<&mut F>,
     streams: &Mutex<Streams>,
-    Leaving { mut left, untold }: Leaving,
+    ShutdownHandle { signal: mut left, goaway_pending: untold }: ShutdownHandle,
 ) -> Option<F::Output> {
     let mut advance = pin!(async {
-        streams.lock().cut = Cut::WhenIdle;
-        let idle_until = leaves(&mut left).await;
-        streams.lock().cut = Cut::Now;
+        streams.lock().mode = CutoffMode::WhenIdle;
+        let idle_until = wait_for_shutdown(&mut left).await;
+        streams.lock().mode = CutoffMode::Now;
         drop(untold);
         sleep_until(idle_until).await;
-        streams.lock().cut = Cut::Closing;
+        streams.lock().mode = CutoffMode::Closing;
         std::future::pending::<()>().await;
     });
     poll_fn(|cx| {
@@ -166,7 +177,7 @@ async fn serve_h1<S, H, F, B>(
     stream: Stream<S>,
     peer: Arc<Peer>,
     handler: H,
-    mut left: Left,
+    mut signal: ShutdownSignal,
 ) -> hyper::Result<()>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -176,64 +187,65 @@ where
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let addr = peer.addr;
-    let phase = Arc::new(Phase::new());
-    let answers = phase.clone();
+    let phase = Arc::new(PhaseTracker::new());
+    let service_phase = phase.clone();
     let service = service_fn(move |request| {
-        let answering = answers.answering();
-        // Boxed, so that idle connections do not have room for the handler's large future.
-        let answer = Box::pin(handler(request, peer.clone()));
-        let phase = answers.clone();
+        let in_flight = service_phase.start_request();
+        // Box the handler's large future so that idle connections do not reserve space for it.
+        let handler_future = Box::pin(handler(request, peer.clone()));
+        let phase = service_phase.clone();
         async move {
-            let mut response = answer.await;
-            if phase.leaves() {
+            let mut response = handler_future.await;
+            if phase.is_shutting_down() {
                 response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
             }
-            if closes(response.headers()) {
-                phase.tell();
+            if has_connection_close(response.headers()) {
+                phase.announce_close();
             }
-            Ok::<_, Infallible>(response.map(|body| Answer { body, answering }))
+            Ok::<_, Infallible>(response.map(|body| Http1Body { body, in_flight }))
         }
     });
     let io = TokioIo::new(stream.http1(phase.clone()));
     let mut serving = pin!(http1_builder().serve_connection(io, service));
-    let mut clock = Clock::new(phase.clone());
+    let mut timer = PhaseTimer::new(phase.clone());
     let expired = loop {
-        // The connection first: what it does makes the phase that the clock looks at.
+        // Poll the connection first, because it updates the phase that the timer checks.
         let event = poll_fn(|cx| match serving.as_mut().poll(cx) {
-            Poll::Ready(ended) => Poll::Ready(Some(ended)),
-            Poll::Pending => clock.poll(cx).map(|()| None),
+            Poll::Ready(result) => Poll::Ready(Some(result)),
+            Poll::Pending => timer.poll(cx).map(|()| None),
         });
         tokio::select! {
             biased;
-            idle_until = leaves(&mut left), if !phase.leaves() => phase.leave(idle_until),
+            idle_until = wait_for_shutdown(&mut signal), if !phase.is_shutting_down() => phase.start_shutdown(idle_until),
             event = event => match event {
-                Some(ended) => return ended,
-                None => break phase.at(),
+                Some(result) => return result,
+                None => break phase.current(),
             },
         }
     };
     tracing::debug!(%addr, phase = ?expired, "connection timed out");
-    if matches!(expired, At::Idle | At::New) {
+    if matches!(expired, ConnectionPhase::Idle | ConnectionPhase::New) {
         serving.as_mut().graceful_shutdown();
         return timeout(limits::CLOSE_TIMEOUT, serving).await.unwrap_or(Ok(()));
     }
     Ok(())
 }
 
-fn closes(headers: &HeaderMap) -> bool {
+fn has_connection_close(headers: &HeaderMap) -> bool {
     headers.get(CONNECTION).is_some_and(|value| value == "close")
 }
 
 pin_project_lite::pin_project! {
-    /// The body of an answer, which is over when hyper has all of it.
-    struct Answer<B> {
+    /// A response body that applies backpressure and keeps the connection busy until hyper drops
+    /// it.
+    struct Http1Body<B> {
         #[pin]
         body: B,
-        answering: Answering,
+        in_flight: InFlightGuard,
     }
 }
 
-impl<B: Body<Data = Bytes>> Body for Answer<B> {
+impl<B: Body<Data = Bytes>> Body for Http1Body<B> {
     type Data = B::Data;
     type Error = B::Error;
 
@@ -242,11 +254,11 @@ impl<B: Body<Data = Bytes>> Body for Answer<B> {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
         let this = self.project();
-        let phase = &this.answering.0;
-        ready!(phase.poll_room(cx));
+        let phase = &this.in_flight.0;
+        ready!(phase.poll_capacity(cx));
         let frame = ready!(this.body.poll_frame(cx));
         if let Some(Ok(frame)) = &frame {
-            phase.made(frame.data_ref().map_or(0, Bytes::len));
+            phase.add_unsent(frame.data_ref().map_or(0, Bytes::len));
         }
         Poll::Ready(frame)
     }
@@ -260,7 +272,7 @@ impl<B: Body<Data = Bytes>> Body for Answer<B> {
     }
 }
 
-/// Times are the [`Clock`]'s.
+/// Configures HTTP/1. hyper's timeout is disabled because [`PhaseTimer`] enforces the timeouts.
 fn http1_builder() -> http1::Builder {
     let mut builder = http1::Builder::new();
     builder

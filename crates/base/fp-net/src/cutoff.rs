@@ -1,10 +1,12 @@
-//! Closes HTTP/2 connections whose clients read nothing after a GOAWAY.
+//! Closes HTTP/2 connections whose clients cannot handle frames after a GOAWAY.
 //!
-//! Python's `h2`, which httpx uses, treats every frame after a GOAWAY as an error, so the usual two
-//! steps lose the responses in progress. For this client we cut the connection off instead: we hide
-//! new streams from hyper, let it finish the open ones, and send one GOAWAY as the last frame. It
-//! names the last stream that was served, and httpx retries the others on a new connection. hyper
-//! and Node do not retry, so other clients keep the usual steps ([`crate::farewell`]).
+//! Python's `h2`, which httpx uses, treats every frame after a GOAWAY as an error, so the usual
+//! two-step shutdown loses in-flight responses. For this client we cut the connection off instead.
+//! We hide new streams from hyper, let it finish the open ones, and send a single GOAWAY as the
+//! last frame. The GOAWAY names the last stream that was served, and httpx retries the rest on a
+//! new connection.
+//!
+//! hyper and Node do not retry, so all other clients get the usual shutdown ([`crate::goaway`]).
 
 mod streams;
 
@@ -19,7 +21,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::time::{Instant, timeout};
 
-pub(crate) use self::streams::{Cut, Streams};
+pub(crate) use self::streams::{CutoffMode, Streams};
 use crate::limits;
 
 /// Marks a request whose connection is cut off at shutdown. The client's other requests then wait
@@ -27,12 +29,13 @@ use crate::limits;
 #[derive(Clone, Copy, Debug)]
 pub struct BlocksConnection;
 
-/// A connection that can be cut off. It passes the bytes of other clients on without reading them.
+/// A connection that can be cut off. Traffic from clients other than Python's `h2` passes through
+/// unparsed.
 pub(crate) struct Cutoff<S> {
     inner: S,
-    /// `None` once the client is known to be another one.
+    /// `None` once the client is known not to be Python's `h2`.
     streams: Option<Arc<Mutex<Streams>>>,
-    /// What hyper may see and has not read yet.
+    /// Bytes that have passed the filter but that hyper has not read yet.
     admitted: BytesMut,
 }
 
@@ -47,8 +50,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Cutoff<S> {
     /// then for a pause.
     pub async fn finish(mut self) -> io::Result<()> {
         let Some(streams) = self.streams.take() else { return Ok(()) };
-        for &(pause, patience) in limits::LONG_PAUSES {
-            if self.discard_until_pause(&streams, pause, Instant::now() + patience).await? {
+        for &(pause, max_wait) in limits::LONG_GOAWAY_PAUSES {
+            if self.discard_until_pause(&streams, pause, Instant::now() + max_wait).await? {
                 break;
             }
         }
@@ -57,7 +60,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Cutoff<S> {
         self.inner.shutdown().await
     }
 
-    /// Returns false if there was no pause before the deadline.
+    /// Discards input until the client pauses. Returns false if it does not pause before the
+    /// deadline.
     async fn discard_until_pause(
         &mut self,
         streams: &Mutex<Streams>,
@@ -70,10 +74,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Cutoff<S> {
             let updates = streams.lock().window_updates();
             self.inner.write_all(&updates).await?;
             self.inner.flush().await?;
-            match timeout(limits::NUDGE, self.inner.read(&mut scratch)).await {
+            match timeout(limits::WINDOW_UPDATE_INTERVAL, self.inner.read(&mut scratch)).await {
                 Ok(Ok(0)) => return Ok(true),
                 Ok(read) => {
-                    streams.lock().read(&scratch[..read?], &mut BytesMut::new())?;
+                    streams.lock().filter_incoming(&scratch[..read?], &mut BytesMut::new())?;
                     last_read = Instant::now();
                 }
                 Err(_) if last_read.elapsed() < pause || streams.lock().is_uploading() => {}
@@ -98,7 +102,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Cutoff<S> {
             let Some(streams) = this.streams.as_ref().filter(|_| !read.is_empty()) else {
                 return Poll::Ready(Ok(()));
             };
-            streams.lock().read(read, &mut this.admitted)?;
+            streams.lock().filter_incoming(read, &mut this.admitted)?;
             this.streams.take_if(|streams| streams.lock().is_other_client());
             buf.set_filled(before);
         }
@@ -106,7 +110,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Cutoff<S> {
         buf.put_slice(&this.admitted[..n]);
         this.admitted.advance(n);
         if this.admitted.is_empty() {
-            // Idle connections keep no buffer.
+            // Free the buffer so that idle connections stay small.
             this.admitted = BytesMut::new();
         }
         Poll::Ready(Ok(()))
@@ -132,7 +136,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Cutoff<S> {
             let mut left = n;
             for buf in bufs {
                 let written = &buf[..left.min(buf.len())];
-                streams.lock().wrote(written);
+                streams.lock().on_write(written);
                 left -= written.len();
             }
         }

@@ -1,9 +1,12 @@
-//! Outbound calls: webhooks that users of the server name.
+//! An HTTP client for webhooks whose URLs are chosen by untrusted users.
 //!
-//! Invariants: the address that is dialled is the one that was checked (a name is looked up once
-//! per connection, by us); no redirect is followed; every call has a limit of time, and of bytes in
-//! its answer; idle connections are few.
-//! Deliberately absent: retries, proxies, what is said.
+//! Invariants:
+//! - We resolve the host name once per connection and dial exactly the address that we checked.
+//! - Redirects are never followed.
+//! - Every call has a timeout and a response size limit.
+//! - The number of idle connections is bounded.
+//!
+//! The client does not retry, use proxies or interpret payloads.
 
 mod address;
 pub(crate) mod connect;
@@ -21,19 +24,20 @@ use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use parking_lot::Mutex;
 
-pub use address::{Network, NotANetwork};
+pub use address::{Network, ParseNetworkError};
 use connect::Connector;
 
-/// The largest answer: this many times the size of the request, but at least this many bytes.
-const ANSWER_FACTOR: usize = 4;
-const ANSWER_BYTES_LEAST: usize = 1 << 20;
-/// Kept clients: one for each set of trusted authorities. Beyond it all are dropped.
+/// A response may be this many times as large as the request, or [`RESPONSE_LIMIT_BYTES_MIN`] if
+/// that is more.
+const RESPONSE_LIMIT_FACTOR: usize = 4;
+const RESPONSE_LIMIT_BYTES_MIN: usize = 1 << 20;
+/// The maximum number of cached clients, one per CA bundle. The cache is cleared when it is full.
 const CLIENTS_MAX: usize = 256;
-/// A client of a larger set is not kept.
-const AUTHORITIES_KEPT_MAX: usize = 64 << 10;
-/// How much of a URL is repeated in errors, and so in the log.
-const URL_CHARS_SHOWN: usize = 200;
-/// Idle connections kept to one host, and for how long.
+/// Clients for larger CA bundles are not cached.
+const CACHED_CA_BYTES_MAX: usize = 64 << 10;
+/// URLs in errors, and therefore in logs, are truncated to this length.
+const ERROR_URL_CHARS_MAX: usize = 200;
+/// The maximum number of idle connections per host.
 const IDLE_PER_HOST_MAX: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -42,67 +46,68 @@ pub enum Error {
     #[error("the URL {0:?} cannot be called")]
     Url(String),
     #[error("unable to load root certificates: {0}")]
-    Authorities(String),
+    CaBundle(String),
     #[error("call {url}: {why}")]
     Call { url: String, why: String },
-    #[error("call {url}: no answer within {} s", limit.as_secs())]
+    #[error("call {url}: no response within {} s", limit.as_secs())]
     Timeout { url: String, limit: Duration },
-    #[error("read the answer of {url}: {why}")]
-    Answer { url: String, why: String },
+    #[error("cannot read the response from {url}: {why}")]
+    ResponseBody { url: String, why: String },
 }
 
 impl Error {
-    /// What the user who named the URL may know. Whether a port is open, and whose certificate is
-    /// there, is for the operator.
+    /// Returns a message that is safe to show to the user who chose the URL. Only the operator may
+    /// learn whether a port is open or which certificate it presents.
     pub fn for_user(&self) -> String {
         match self {
-            Self::Url(_) | Self::Authorities(_) => self.to_string(),
-            Self::Call { url, .. } | Self::Timeout { url, .. } | Self::Answer { url, .. } => {
+            Self::Url(_) | Self::CaBundle(_) => self.to_string(),
+            Self::Call { url, .. } | Self::Timeout { url, .. } | Self::ResponseBody { url, .. } => {
                 format!("call {url}: failed; the reason is in the server's log")
             }
         }
     }
 }
 
-/// A POST of JSON.
-pub struct Post<'a> {
+/// A POST request with a JSON body.
+pub struct PostRequest<'a> {
     /// `https` only.
     pub url: &'a str,
-    /// PEM; empty: the machine's authorities.
+    /// The trusted CAs in PEM format. If empty, the system roots are used.
     pub ca_bundle: &'a [u8],
     pub body: Bytes,
     pub timeout: Duration,
 }
 
-pub struct Answer {
+pub struct PostResponse {
     pub code: u16,
     pub body: Bytes,
 }
 
-type Caller = Client<Connector, Full<Bytes>>;
+type HttpClient = Client<Connector, Full<Bytes>>;
 
-/// Makes calls, and keeps their connections.
+/// A webhook client with connection pooling.
 pub struct Dialer {
     allowed: Arc<[Network]>,
-    /// By the bundle of authorities.
-    clients: Mutex<HashMap<Box<[u8]>, Caller>>,
+    /// The cached clients, keyed by CA bundle.
+    clients: Mutex<HashMap<Box<[u8]>, HttpClient>>,
 }
 
 impl Dialer {
-    /// Calls addresses of the internet and of the networks given.
+    /// Creates a dialer that may call public addresses and addresses in the `allowed` networks.
     pub fn new(allowed: Vec<Network>) -> Self {
         Self { allowed: allowed.into(), clients: Mutex::default() }
     }
 
-    /// Any code is an answer, a redirect too.
-    pub async fn post(&self, post: Post<'_>) -> Result<Answer, Error> {
-        let url = || post.url.chars().take(URL_CHARS_SHOWN).collect::<String>();
+    /// Sends a request. Every status code, including a redirect, is returned as `Ok`.
+    pub async fn post(&self, post: PostRequest<'_>) -> Result<PostResponse, Error> {
+        let url = || post.url.chars().take(ERROR_URL_CHARS_MAX).collect::<String>();
         let uri: Uri = post.url.parse().map_err(|_| Error::Url(url()))?;
         if uri.scheme_str() != Some("https") || uri.host().is_none() {
             return Err(Error::Url(url()));
         }
         let client = self.client(post.ca_bundle)?;
-        let answer_bytes_max = ANSWER_BYTES_LEAST.max(ANSWER_FACTOR * post.body.len());
+        let response_bytes_max =
+            RESPONSE_LIMIT_BYTES_MIN.max(RESPONSE_LIMIT_FACTOR * post.body.len());
         let mut request = Request::new(Full::new(post.body));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
@@ -113,25 +118,25 @@ impl Dialer {
             let response = client.request(request).await;
             let response = response.map_err(|e| Error::Call { url: url(), why: root_cause(&e) })?;
             let code = response.status().as_u16();
-            let body = Limited::new(response.into_body(), answer_bytes_max).collect().await;
-            let body = body.map_err(|e| Error::Answer { url: url(), why: e.to_string() })?;
-            Ok(Answer { code, body: body.to_bytes() })
+            let body = Limited::new(response.into_body(), response_bytes_max).collect().await;
+            let body = body.map_err(|e| Error::ResponseBody { url: url(), why: e.to_string() })?;
+            Ok(PostResponse { code, body: body.to_bytes() })
         };
         let limit = post.timeout;
         tokio::time::timeout(limit, call).await.map_err(|_| Error::Timeout { url: url(), limit })?
     }
 
-    fn client(&self, ca_bundle: &[u8]) -> Result<Caller, Error> {
+    fn client(&self, ca_bundle: &[u8]) -> Result<HttpClient, Error> {
         if let Some(client) = self.clients.lock().get(ca_bundle) {
             return Ok(client.clone());
         }
-        let tls = roots::client_config(ca_bundle, None).map_err(Error::Authorities)?;
+        let tls = roots::client_config(ca_bundle, None).map_err(Error::CaBundle)?;
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(IDLE_PER_HOST_MAX)
             .build(Connector::new(Arc::new(tls), Some(self.allowed.clone())));
-        if ca_bundle.len() > AUTHORITIES_KEPT_MAX {
+        if ca_bundle.len() > CACHED_CA_BYTES_MAX {
             return Ok(client);
         }
         let mut clients = self.clients.lock();
@@ -143,7 +148,7 @@ impl Dialer {
     }
 }
 
-/// The innermost cause. hyper's own text is only "client error".
+/// Returns the message of the innermost cause, because hyper's own message is just "client error".
 pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,5 +1,7 @@
-//! The tasks of all open connections. When there are too many, the user with the most loses some,
-//! so that nobody can lock others out by holding connections.
+//! Tracks the tasks of all open connections and enforces the connection limit.
+//!
+//! At the limit, we close some connections of the user who has the most, so that no user can lock
+//! others out by holding connections open.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -9,27 +11,30 @@ use tokio::task::{AbortHandle, Id, JoinSet};
 
 use crate::limits;
 
-/// The first user who authenticated on a connection. Connections without one count as one user's.
-pub type Owner = Arc<OnceLock<String>>;
+/// The first user who authenticated on a connection. All unauthenticated connections count as a
+/// single user.
+pub type ConnectionOwner = Arc<OnceLock<String>>;
 
-/// One connection in this many is closed at a time, because choosing them looks at all.
-const EVICTED_ONE_IN: usize = 100;
+/// Each eviction closes up to `limit / EVICTION_BATCH_DIVISOR` connections, because choosing them
+/// requires a full scan.
+const EVICTION_BATCH_DIVISOR: usize = 100;
 
 pub(crate) struct Connections {
     tasks: JoinSet<()>,
-    open: HashMap<Id, Open>,
+    open: HashMap<Id, OpenConnection>,
     n_accepted: u64,
     limit: usize,
 }
 
-struct Open {
+struct OpenConnection {
     number: u64,
-    owner: Owner,
+    owner: ConnectionOwner,
     task: AbortHandle,
 }
 
-/// Raises the limit of open files as far as allowed, as Go programs do, and returns how many
-/// connections fit. A quarter of the files is left for the store and for outbound calls.
+/// Raises the open file limit to its maximum, as Go programs do, and returns the resulting
+/// connection limit. A quarter of the file descriptors is reserved for the store and for outbound
+/// calls.
 pub(crate) fn raise_limit() -> usize {
     let maximum = getrlimit(Resource::Nofile).maximum;
     // If this fails, the old limit applies.
@@ -48,16 +53,20 @@ impl Connections {
         self.tasks.len() > self.limit
     }
 
-    pub fn spawn(&mut self, owner: Owner, serve: impl Future<Output = ()> + Send + 'static) {
+    pub fn spawn(
+        &mut self,
+        owner: ConnectionOwner,
+        serve: impl Future<Output = ()> + Send + 'static,
+    ) {
         if self.open.len() >= self.limit {
             self.evict();
         }
         self.n_accepted += 1;
         let task = self.tasks.spawn(serve);
-        self.open.insert(task.id(), Open { number: self.n_accepted, owner, task });
+        self.open.insert(task.id(), OpenConnection { number: self.n_accepted, owner, task });
     }
 
-    /// Waits until a connection has ended. Returns `None` if there is none.
+    /// Waits for a connection to close. Returns `None` if there are no connections.
     pub async fn join_next(&mut self) -> Option<()> {
         let ended = self.tasks.join_next_with_id().await?;
         self.open.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
@@ -69,7 +78,7 @@ impl Connections {
     }
 
     /// Closes the oldest connections of the user who has the most. New connections have no owner
-    /// yet, so closing the newest would hit everybody.
+    /// yet, so closing the newest ones would affect all users.
     fn evict(&mut self) {
         let mut by_owner: HashMap<Option<&String>, Vec<(u64, Id)>> = HashMap::new();
         for (id, open) in &self.open {
@@ -84,7 +93,7 @@ impl Connections {
             "too many connections: closing the oldest of the user who has the most"
         );
         held.sort_unstable_by_key(|(number, _)| *number);
-        for (_, id) in held.iter().take(self.limit.div_ceil(EVICTED_ONE_IN)) {
+        for (_, id) in held.iter().take(self.limit.div_ceil(EVICTION_BATCH_DIVISOR)) {
             if let Some(open) = self.open.remove(id) {
                 open.task.abort();
             }
@@ -97,7 +106,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_user_with_the_most_connections_loses_the_oldest() {
+    async fn evicts_oldest_connection_of_heaviest_user() {
         let mut connections = Connections::new(4);
         for user in ["bob", "eve", "eve", "eve", "", "", "", "carol"] {
             let owner = if user.is_empty() { OnceLock::new() } else { user.to_owned().into() };

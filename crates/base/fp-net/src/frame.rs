@@ -1,4 +1,4 @@
-//! The framing of HTTP/2 (RFC 9113, section 4.1): splits bytes into headers and payloads.
+//! Splits an HTTP/2 byte stream into frame headers and payloads (RFC 9113, section 4.1).
 
 pub(crate) const HEADER_BYTES: usize = 9;
 pub(crate) const PREFACE_BYTES: usize = 24;
@@ -48,13 +48,13 @@ pub(crate) fn encode(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8
     [&Header { len: payload.len(), kind, flags, stream }.to_bytes(), payload].concat()
 }
 
-pub(crate) enum Piece<'a> {
+pub(crate) enum FramePart<'a> {
     Header(Header),
     /// Part of the payload after the last header, or of the client's preface.
     Payload(&'a [u8]),
 }
 
-/// Splits one direction of a connection.
+/// An incremental frame parser for one direction of a connection.
 #[derive(Default)]
 pub(crate) struct Splitter {
     header: [u8; HEADER_BYTES],
@@ -63,20 +63,20 @@ pub(crate) struct Splitter {
 }
 
 impl Splitter {
-    /// For the client's direction, which begins with the preface.
-    pub fn of_client() -> Self {
+    /// Creates a splitter for data from the client, which starts with the preface.
+    pub fn for_client() -> Self {
         Self { payload_left: PREFACE_BYTES, ..Self::default() }
     }
 
-    /// Takes the next piece off `bytes`. An incomplete header is kept for the next call.
-    pub fn next<'a>(&mut self, bytes: &mut &'a [u8]) -> Option<Piece<'a>> {
+    /// Consumes the next part from `bytes`. An incomplete header is buffered until the next call.
+    pub fn next<'a>(&mut self, bytes: &mut &'a [u8]) -> Option<FramePart<'a>> {
         if bytes.is_empty() {
             return None;
         }
         if self.payload_left > 0 {
             let payload = bytes.split_off(..self.payload_left.min(bytes.len()))?;
             self.payload_left -= payload.len();
-            return Some(Piece::Payload(payload));
+            return Some(FramePart::Payload(payload));
         }
         let taken = bytes.split_off(..(HEADER_BYTES - self.n_header).min(bytes.len()))?;
         self.header[self.n_header..][..taken.len()].copy_from_slice(taken);
@@ -86,7 +86,7 @@ impl Splitter {
         }
         let header = Header::parse(self.header);
         (self.n_header, self.payload_left) = (0, header.len);
-        Some(Piece::Header(header))
+        Some(FramePart::Header(header))
     }
 
     pub fn is_between_frames(&self) -> bool {

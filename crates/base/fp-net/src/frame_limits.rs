@@ -1,56 +1,59 @@
-//! Follows the frames that an HTTP/2 client sends, for two things that h2 does not limit: frames
-//! that are answered and carry nothing (SETTINGS, PING, ...), and the memory of unfinished heads.
+//! Inspects the frames from an HTTP/2 client to enforce two limits that h2 lacks: the rate of
+//! frames without content (SETTINGS, PING, ...) and the memory used by incomplete header blocks.
 
 use tokio::time::Instant;
 
-use crate::frame::{CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, Header, Piece, Splitter};
+use crate::frame::{
+    CONTINUATION, DATA, END_HEADERS, END_STREAM, FramePart, HEADERS, Header, Splitter,
+};
 use crate::limits;
 
-/// The client sends more frames without content than it may.
+/// The client has exceeded the rate limit for frames without content.
 #[derive(Debug, thiserror::Error)]
 #[error("too many frames without content")]
-pub(crate) struct Flood;
+pub(crate) struct FloodError;
 
 pub(crate) struct FrameLimits {
     splitter: Splitter,
-    /// Of a head whose last frame has not come.
+    /// The size of the incomplete header block, if any.
     head_bytes: usize,
-    /// How many frames without content may come.
+    /// The number of frames without content that the client may still send.
     credit: usize,
-    since: Instant,
+    last_refill: Instant,
 }
 
 impl FrameLimits {
     pub(crate) fn new() -> Self {
         Self {
-            splitter: Splitter::of_client(),
+            splitter: Splitter::for_client(),
             head_bytes: 0,
             credit: limits::EMPTY_FRAMES_MAX,
-            since: Instant::now(),
+            last_refill: Instant::now(),
         }
     }
 
-    /// Looks at bytes that were read.
-    pub(crate) fn read(&mut self, mut bytes: &[u8]) -> Result<(), Flood> {
+    /// Inspects bytes received from the client.
+    pub(crate) fn on_read(&mut self, mut bytes: &[u8]) -> Result<(), FloodError> {
         while let Some(piece) = self.splitter.next(&mut bytes) {
-            if let Piece::Header(header) = piece {
-                self.frame(header)?;
+            if let FramePart::Header(header) = piece {
+                self.on_frame(header)?;
             }
         }
         Ok(())
     }
 
-    /// Bytes were sent: a client acknowledges them.
-    pub(crate) fn wrote(&mut self, bytes: usize) {
+    /// Grants credit for bytes sent, because the client acknowledges them with WINDOW_UPDATE
+    /// frames.
+    pub(crate) fn on_write(&mut self, bytes: usize) {
         self.refill(bytes / limits::BYTES_PER_EMPTY_FRAME);
     }
 
-    /// How long the head is that has begun and is not complete.
+    /// Returns the size of the incomplete header block, or 0 if there is none.
     pub(crate) fn head_bytes(&self) -> usize {
         self.head_bytes
     }
 
-    fn frame(&mut self, Header { len, kind, flags, .. }: Header) -> Result<(), Flood> {
+    fn on_frame(&mut self, Header { len, kind, flags, .. }: Header) -> Result<(), FloodError> {
         match kind {
             DATA if len > 0 || flags & END_STREAM != 0 => {}
             HEADERS | CONTINUATION if flags & END_HEADERS != 0 => self.head_bytes = 0,
@@ -60,13 +63,13 @@ impl FrameLimits {
         Ok(())
     }
 
-    fn spend(&mut self) -> Result<(), Flood> {
+    fn spend(&mut self) -> Result<(), FloodError> {
         if self.credit == 0 {
-            let elapsed = self.since.elapsed();
-            self.since += elapsed;
+            let elapsed = self.last_refill.elapsed();
+            self.last_refill += elapsed;
             self.refill((elapsed.as_secs_f64() * limits::EMPTY_FRAMES_PER_SEC as f64) as usize);
         }
-        self.credit = self.credit.checked_sub(1).ok_or(Flood)?;
+        self.credit = self.credit.checked_sub(1).ok_or(FloodError)?;
         Ok(())
     }
 
@@ -87,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_are_measured_until_they_end() {
+    fn tracks_size_of_incomplete_header_block() {
         let sent = [
             vec![b'-'; PREFACE_BYTES],
             frame(DATA, 0, 300),
@@ -97,33 +100,36 @@ mod tests {
         ];
         for step in [1, 5, 4096] {
             let mut frames = FrameLimits::new();
-            let mut seen = Vec::new();
+            let mut sizes = Vec::new();
             for bytes in &sent {
-                bytes.chunks(step).for_each(|piece| frames.read(piece).expect("no flood"));
-                seen.push(frames.head_bytes());
+                bytes
+                    .chunks(step)
+                    .for_each(|piece| frames.on_read(piece).expect("within the rate limit"));
+                sizes.push(frames.head_bytes());
             }
-            assert_eq!(seen, [0, 0, 100, 120, 0], "in pieces of {step}");
+            assert_eq!(sizes, [0, 0, 100, 120, 0], "chunk size {step}");
         }
     }
 
-    /// How many pings are taken. The rest of the one that is not is read as well.
-    fn pings(frames: &mut FrameLimits) -> usize {
+    /// Sends pings until one is rejected and returns the number accepted. Also feeds in the payload
+    /// of the rejected ping.
+    fn count_accepted_pings(frames: &mut FrameLimits) -> usize {
         let ping = frame(6, 0, 8);
-        let n = (0..).take_while(|_| frames.read(&ping).is_ok()).count();
-        frames.read(&ping[HEADER_BYTES..]).expect("no new frame");
+        let n = (0..).take_while(|_| frames.on_read(&ping).is_ok()).count();
+        frames.on_read(&ping[HEADER_BYTES..]).expect("a payload costs no credit");
         n
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_of_pings_ends() {
+    async fn rejects_ping_flood() {
         let mut frames = FrameLimits::new();
-        frames.read(&[0; PREFACE_BYTES]).expect("the preface");
-        assert_eq!(pings(&mut frames), limits::EMPTY_FRAMES_MAX);
+        frames.on_read(&[0; PREFACE_BYTES]).expect("the preface costs no credit");
+        assert_eq!(count_accepted_pings(&mut frames), limits::EMPTY_FRAMES_MAX);
         tokio::time::advance(Duration::from_secs(1)).await;
-        assert_eq!(pings(&mut frames), limits::EMPTY_FRAMES_PER_SEC);
-        frames.wrote(10 * limits::BYTES_PER_EMPTY_FRAME);
-        assert_eq!(pings(&mut frames), 10);
-        frames.read(&frame(DATA, END_STREAM, 0)).expect("the end of a body");
-        frames.read(&frame(DATA, 0, 0)).expect_err("data without content");
+        assert_eq!(count_accepted_pings(&mut frames), limits::EMPTY_FRAMES_PER_SEC);
+        frames.on_write(10 * limits::BYTES_PER_EMPTY_FRAME);
+        assert_eq!(count_accepted_pings(&mut frames), 10);
+        frames.on_read(&frame(DATA, END_STREAM, 0)).expect("END_STREAM costs no credit");
+        frames.on_read(&frame(DATA, 0, 0)).expect_err("an empty DATA frame costs credit");
     }
 }

@@ -1,192 +1,201 @@
-//! HTTP/1 framing that two programs could read differently is refused before hyper sees it.
+//! Rejects HTTP/1 requests with ambiguous framing, to prevent request smuggling.
 //!
-//! hyper follows the letter of RFC 9112 where it lets a server be lenient: with
-//! `Transfer-Encoding` it drops every `Content-Length` unseen, and it hands out several `Host`
-//! headers. A proxy before us that reads such a message the other way would let a client smuggle a
-//! request past it. So the bytes of a connection go through a [`Gate`] that follows the messages
-//! and spoils the head of an ambiguous one: hyper then answers 400 and closes.
+//! hyper is lenient wherever RFC 9112 allows it. It silently drops `Content-Length` if
+//! `Transfer-Encoding` is present, and it accepts multiple `Host` headers. If a proxy in front of
+//! us interprets such a message differently, a client could smuggle a request past it. All incoming
+//! bytes therefore pass through a [`FramingValidator`], which overwrites one byte of an ambiguous
+//! message with an invalid one. hyper then responds with 400 and closes the connection.
 //!
-//! Nothing here upgrades a connection; whoever adds that must take the gate away with it.
+//! Connection upgrades are not supported. If they are added, an upgrade must remove the validator.
 
-/// A header name or a chunk's size that is longer than this is none that matters here.
-const WORD_BYTES_MAX: usize = 64;
-/// No header may hold it, so hyper refuses the head that does.
-const SPOILED: u8 = 0;
+/// The header names, values and chunk sizes that affect framing are never longer than this.
+const TOKEN_BYTES_MAX: usize = 64;
+/// A byte that is illegal in headers, so that hyper rejects the request.
+const POISON_BYTE: u8 = 0;
 
-/// Follows the requests of one connection.
-pub(crate) struct Gate {
-    at: At,
-    head: Head,
-    /// The name, value or size that is being read, as far as it may matter.
-    word: Vec<u8>,
+/// An incremental parser for the requests on one connection.
+pub(crate) struct FramingValidator {
+    state: ParserState,
+    head: FramingHeaders,
+    /// The header name, header value or chunk size that is being read. Long tokens are truncated.
+    token: Vec<u8>,
 }
 
-/// What the next byte belongs to.
+/// The part of the message that the next byte belongs to.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum At {
-    /// Before a request: empty lines are skipped, as hyper does.
+enum ParserState {
+    /// Before a request. Empty lines are skipped, as in hyper.
     Start,
     RequestLine,
     /// The first byte of a header line, or the end of the head.
     LineStart,
     Name,
-    Value(Name),
-    /// So many bytes of a body are to come.
+    Value(HeaderKind),
+    /// Inside a body or chunk, with this many bytes remaining.
     Body(u64),
     ChunkSize,
-    /// The rest of the line of a chunk's size.
+    /// The rest of the chunk size line.
     ChunkExtension,
-    /// The line end behind a chunk's data.
+    /// The line break after a chunk's data.
     ChunkEnd,
-    /// A trailer line; `empty` while it has no bytes.
+    /// A trailer line. `empty` is true until its first byte.
     Trailer {
         empty: bool,
     },
-    /// A head was spoiled; hyper closes, so the rest is nobody's.
-    Refused,
+    /// A message was poisoned. hyper will close the connection, so further input is ignored.
+    Rejected,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Name {
+enum HeaderKind {
     ContentLength,
     TransferEncoding,
     Host,
     Other,
 }
 
-/// What the head has said so far.
+/// The relevant headers seen so far in the current request.
 #[derive(Default)]
-struct Head {
+struct FramingHeaders {
     length: Option<u64>,
     chunked: bool,
     n_hosts: usize,
 }
 
-/// The message can be read in two ways.
+/// The error for a message that parsers could interpret in different ways.
 struct Ambiguous;
 
-impl Gate {
+impl FramingValidator {
     pub(crate) fn new() -> Self {
-        Self { at: At::Start, head: Head::default(), word: Vec::new() }
+        Self { state: ParserState::Start, head: FramingHeaders::default(), token: Vec::new() }
     }
 
-    /// Looks at the bytes that were read, and spoils the one that makes a head ambiguous.
-    pub(crate) fn pass(&mut self, bytes: &mut [u8]) {
-        let mut at = 0;
-        while at < bytes.len() {
-            match self.at {
-                At::Refused => return,
-                At::Body(left) => {
-                    let here = (bytes.len() - at) as u64;
-                    at += left.min(here) as usize;
-                    self.at = match left - left.min(here) {
-                        0 if self.head.chunked => At::ChunkEnd,
+    /// Parses received bytes and poisons the first byte that makes a message ambiguous.
+    pub(crate) fn inspect(&mut self, bytes: &mut [u8]) {
+        let mut offset = 0;
+        while offset < bytes.len() {
+            match self.state {
+                ParserState::Rejected => return,
+                ParserState::Body(left) => {
+                    let available = (bytes.len() - offset) as u64;
+                    offset += left.min(available) as usize;
+                    self.state = match left - left.min(available) {
+                        0 if self.head.chunked => ParserState::ChunkEnd,
                         0 => self.next_request(),
-                        more => At::Body(more),
+                        more => ParserState::Body(more),
                     };
                 }
-                _ => match self.byte(bytes[at]) {
+                _ => match self.advance(bytes[offset]) {
                     Ok(next) => {
-                        self.at = next;
-                        at += 1;
+                        self.state = next;
+                        offset += 1;
                     }
                     Err(Ambiguous) => {
-                        bytes[at] = SPOILED;
-                        self.at = At::Refused;
+                        bytes[offset] = POISON_BYTE;
+                        self.state = ParserState::Rejected;
                     }
                 },
             }
         }
     }
 
-    /// What was passed ends within a request's head.
+    /// Returns whether the input so far ends inside a request line or its headers.
     pub(crate) fn mid_head(&self) -> bool {
-        matches!(self.at, At::RequestLine | At::LineStart | At::Name | At::Value(_))
+        matches!(
+            self.state,
+            ParserState::RequestLine
+                | ParserState::LineStart
+                | ParserState::Name
+                | ParserState::Value(_)
+        )
     }
 
-    fn next_request(&mut self) -> At {
-        self.head = Head::default();
-        At::Start
+    fn next_request(&mut self) -> ParserState {
+        self.head = FramingHeaders::default();
+        ParserState::Start
     }
 
-    fn byte(&mut self, byte: u8) -> Result<At, Ambiguous> {
-        Ok(match (self.at, byte) {
-            (At::Start, b'\r' | b'\n') => At::Start,
-            (At::RequestLine, b'\n') => At::LineStart,
-            (At::Start | At::RequestLine, _) => At::RequestLine,
-            (At::LineStart, b'\r') => At::LineStart,
-            (At::LineStart, b'\n') => self.end_of_head(),
+    fn advance(&mut self, byte: u8) -> Result<ParserState, Ambiguous> {
+        Ok(match (self.state, byte) {
+            (ParserState::Start, b'\r' | b'\n') => ParserState::Start,
+            (ParserState::RequestLine, b'\n') => ParserState::LineStart,
+            (ParserState::Start | ParserState::RequestLine, _) => ParserState::RequestLine,
+            (ParserState::LineStart, b'\r') => ParserState::LineStart,
+            (ParserState::LineStart, b'\n') => self.finish_head(),
             // A folded line, or a header without a name.
-            (At::LineStart, b' ' | b'\t' | b':') => return Err(Ambiguous),
-            (At::LineStart, _) => {
-                self.word.clear();
-                self.word.push(byte);
-                At::Name
+            (ParserState::LineStart, b' ' | b'\t' | b':') => return Err(Ambiguous),
+            (ParserState::LineStart, _) => {
+                self.token.clear();
+                self.token.push(byte);
+                ParserState::Name
             }
-            (At::Name, b':') => {
-                let name = self.name()?;
-                self.word.clear();
-                At::Value(name)
+            (ParserState::Name, b':') => {
+                let name = self.finish_name()?;
+                self.token.clear();
+                ParserState::Value(name)
             }
-            // hyper refuses a line without a colon by itself; a space before it is smuggling.
-            (At::Name, b'\n' | b' ' | b'\t') => return Err(Ambiguous),
-            (At::Name, _) => {
-                self.keep(byte);
-                At::Name
+            // Whitespace before the colon enables smuggling. hyper would reject a line without a
+            // colon anyway.
+            (ParserState::Name, b'\n' | b' ' | b'\t') => return Err(Ambiguous),
+            (ParserState::Name, _) => {
+                self.push_token_byte(byte);
+                ParserState::Name
             }
-            (At::Value(name), b'\n') => {
-                self.value(name)?;
-                At::LineStart
+            (ParserState::Value(name), b'\n') => {
+                self.finish_value(name)?;
+                ParserState::LineStart
             }
-            (At::Value(name), _) => {
-                self.keep(byte);
-                At::Value(name)
+            (ParserState::Value(name), _) => {
+                self.push_token_byte(byte);
+                ParserState::Value(name)
             }
-            (At::ChunkSize | At::ChunkExtension, b'\n') => self.chunk()?,
-            (At::ChunkSize, b';' | b' ' | b'\t' | b'\r') => At::ChunkExtension,
-            (At::ChunkSize, _) => {
-                self.keep(byte);
-                At::ChunkSize
+            (ParserState::ChunkSize | ParserState::ChunkExtension, b'\n') => {
+                self.finish_chunk_size()?
             }
-            (At::ChunkExtension, _) => At::ChunkExtension,
-            (At::ChunkEnd, b'\n') => {
-                self.word.clear();
-                At::ChunkSize
+            (ParserState::ChunkSize, b';' | b' ' | b'\t' | b'\r') => ParserState::ChunkExtension,
+            (ParserState::ChunkSize, _) => {
+                self.push_token_byte(byte);
+                ParserState::ChunkSize
             }
-            (At::ChunkEnd, _) => At::ChunkEnd,
-            (At::Trailer { empty: true }, b'\n') => self.next_request(),
-            (At::Trailer { empty: false }, b'\n') => At::Trailer { empty: true },
-            (At::Trailer { empty: true }, b'\r') => At::Trailer { empty: true },
-            (At::Trailer { .. }, _) => At::Trailer { empty: false },
-            (At::Body(_) | At::Refused, _) => self.at,
+            (ParserState::ChunkExtension, _) => ParserState::ChunkExtension,
+            (ParserState::ChunkEnd, b'\n') => {
+                self.token.clear();
+                ParserState::ChunkSize
+            }
+            (ParserState::ChunkEnd, _) => ParserState::ChunkEnd,
+            (ParserState::Trailer { empty: true }, b'\n') => self.next_request(),
+            (ParserState::Trailer { empty: false }, b'\n') => ParserState::Trailer { empty: true },
+            (ParserState::Trailer { empty: true }, b'\r') => ParserState::Trailer { empty: true },
+            (ParserState::Trailer { .. }, _) => ParserState::Trailer { empty: false },
+            (ParserState::Body(_) | ParserState::Rejected, _) => self.state,
         })
     }
 
-    fn keep(&mut self, byte: u8) {
-        if self.word.len() <= WORD_BYTES_MAX {
-            self.word.push(byte);
+    fn push_token_byte(&mut self, byte: u8) {
+        if self.token.len() <= TOKEN_BYTES_MAX {
+            self.token.push(byte);
         }
     }
 
-    fn name(&mut self) -> Result<Name, Ambiguous> {
-        let is = |name: &[u8]| self.word.eq_ignore_ascii_case(name);
+    fn finish_name(&mut self) -> Result<HeaderKind, Ambiguous> {
+        let is = |name: &[u8]| self.token.eq_ignore_ascii_case(name);
         if is(b"content-length") {
-            return Ok(Name::ContentLength);
+            return Ok(HeaderKind::ContentLength);
         }
         if is(b"transfer-encoding") {
-            return Ok(Name::TransferEncoding);
+            return Ok(HeaderKind::TransferEncoding);
         }
         if is(b"host") {
             self.head.n_hosts += 1;
-            return if self.head.n_hosts > 1 { Err(Ambiguous) } else { Ok(Name::Host) };
+            return if self.head.n_hosts > 1 { Err(Ambiguous) } else { Ok(HeaderKind::Host) };
         }
-        Ok(Name::Other)
+        Ok(HeaderKind::Other)
     }
 
-    fn value(&mut self, name: Name) -> Result<(), Ambiguous> {
-        let value = self.word.trim_ascii();
+    fn finish_value(&mut self, name: HeaderKind) -> Result<(), Ambiguous> {
+        let value = self.token.trim_ascii();
         match name {
-            Name::ContentLength => {
+            HeaderKind::ContentLength => {
                 let digits = !value.is_empty() && value.iter().all(u8::is_ascii_digit);
                 let length = std::str::from_utf8(value).ok().and_then(|v| v.parse().ok());
                 let first = self.head.length.is_none() && !self.head.chunked;
@@ -195,33 +204,33 @@ impl Gate {
                     return Err(Ambiguous);
                 }
             }
-            Name::TransferEncoding => {
+            HeaderKind::TransferEncoding => {
                 let first = self.head.length.is_none() && !self.head.chunked;
                 if !first || !value.eq_ignore_ascii_case(b"chunked") {
                     return Err(Ambiguous);
                 }
                 self.head.chunked = true;
             }
-            Name::Host | Name::Other => {}
+            HeaderKind::Host | HeaderKind::Other => {}
         }
         Ok(())
     }
 
-    fn end_of_head(&mut self) -> At {
-        self.word.clear();
+    fn finish_head(&mut self) -> ParserState {
+        self.token.clear();
         match (self.head.chunked, self.head.length) {
-            (true, _) => At::ChunkSize,
-            (false, Some(length)) if length > 0 => At::Body(length),
+            (true, _) => ParserState::ChunkSize,
+            (false, Some(length)) if length > 0 => ParserState::Body(length),
             (false, _) => self.next_request(),
         }
     }
 
-    /// The size line has ended. Spoiling a size makes hyper end the body with an error.
-    fn chunk(&mut self) -> Result<At, Ambiguous> {
-        let text = std::str::from_utf8(&self.word).map_err(|_| Ambiguous)?;
+    /// Parses a complete chunk size line. If it is poisoned, hyper fails the body with an error.
+    fn finish_chunk_size(&mut self) -> Result<ParserState, Ambiguous> {
+        let text = std::str::from_utf8(&self.token).map_err(|_| Ambiguous)?;
         let hex = !text.is_empty() && text.bytes().all(|b| b.is_ascii_hexdigit());
         let size = u64::from_str_radix(text, 16).ok().filter(|_| hex).ok_or(Ambiguous)?;
-        Ok(if size == 0 { At::Trailer { empty: true } } else { At::Body(size) })
+        Ok(if size == 0 { ParserState::Trailer { empty: true } } else { ParserState::Body(size) })
     }
 }
 
@@ -229,43 +238,46 @@ impl Gate {
 mod tests {
     use super::*;
 
-    /// What hyper would see, fed in pieces of `step` bytes; a spoiled byte shows as `#`.
-    fn passed(text: &str, step: usize) -> String {
-        let mut gate = Gate::new();
+    /// Feeds `text` to a validator, `step` bytes at a time, and returns the output with the
+    /// poisoned byte shown as `#`.
+    fn validate(text: &str, step: usize) -> String {
+        let mut validator = FramingValidator::new();
         let mut bytes = text.as_bytes().to_vec();
-        bytes.chunks_mut(step).for_each(|piece| gate.pass(piece));
+        bytes.chunks_mut(step).for_each(|piece| validator.inspect(piece));
         String::from_utf8(bytes).unwrap().replace('\0', "#")
     }
 
-    /// `#` marks the byte that is spoiled; without one everything passes.
+    /// Checks the output for several read sizes. In `want`, `#` marks the poisoned byte.
     fn check(text: &str, want: &str) {
         for step in [1, 2, 3, 7, 4096] {
-            assert_eq!(passed(text, step), want, "in pieces of {step}");
+            assert_eq!(validate(text, step), want, "read size {step}");
         }
     }
 
-    fn passes(text: &str) {
+    fn assert_unchanged(text: &str) {
         check(text, text);
     }
 
     #[test]
-    fn messages_that_are_read_in_one_way_pass() {
-        passes("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-        passes("\r\n\r\nGET / HTTP/1.1\nHost: a\n\n");
-        // What looks like a head inside of a body is none.
+    fn passes_unambiguous_messages() {
+        assert_unchanged("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+        assert_unchanged("\r\n\r\nGET / HTTP/1.1\nHost: a\n\n");
+        // Text in a body that looks like headers is ignored.
         let body = "Host: a\r\nHost: b\r\nContent-Length: 1\r\n\r\n";
         let sized = format!("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        passes(&format!("{sized}{sized}GET / HTTP/1.1\r\nhost: a\r\n\r\n"));
+        assert_unchanged(&format!("{sized}{sized}GET / HTTP/1.1\r\nhost: a\r\n\r\n"));
         let chunked = format!(
             "POST / HTTP/1.1\r\nTransfer-Encoding: Chunked\r\n\r\n{:x};ext=1\r\n{body}\r\n2\r\nab\r\n0\r\nHost: t\r\nHost: u\r\n\r\n",
             body.len()
         );
-        passes(&format!("{chunked}{sized}{chunked}"));
-        passes("PUT / HTTP/1.1\r\nContent-Length: 0\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n");
+        assert_unchanged(&format!("{chunked}{sized}{chunked}"));
+        assert_unchanged(
+            "PUT / HTTP/1.1\r\nContent-Length: 0\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n",
+        );
     }
 
     #[test]
-    fn ambiguous_messages_are_spoiled() {
+    fn poisons_ambiguous_messages() {
         check(
             "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n",
             "POST / HTTP/1.1\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r#\r\n",
@@ -295,7 +307,7 @@ mod tests {
         }
         let twice = "POST / HTTP/1.1\r\nContent-Length: 4\r\nContent-Length: 4\r\n";
         check(twice, &format!("{}#", &twice[..twice.len() - 1]));
-        // The second request of a connection is looked at as well.
+        // Later requests on a connection are validated too.
         let first = "POST / HTTP/1.1\r\nContent-Length: 2\r\nHost: a\r\n\r\nab";
         check(
             &format!("{first}GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n"),

@@ -9,16 +9,18 @@ use tokio::net::{TcpListener, TcpSocket, UnixListener};
 
 use crate::{Error, limits};
 
-/// How a port is bound. `SO_REUSEADDR` is always set: a restart need not wait for old sockets.
+/// Options for binding a port. `SO_REUSEADDR` is always set, so that a restart does not have to
+/// wait for old sockets to expire.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BindOptions {
-    /// `SO_REUSEPORT`: another process may listen on the port too (`--permit-port-sharing`).
+    /// Sets `SO_REUSEPORT`, which lets other processes listen on the same port
+    /// (`--permit-port-sharing`).
     pub share_port: bool,
     /// Lowers [`limits::CONNECTIONS_MAX`].
     pub connections_max: Option<usize>,
 }
 
-/// A listening socket. Connections queue in the kernel from here on, before [`crate::serve`].
+/// A listening socket. The kernel queues incoming connections until [`crate::serve`] accepts them.
 pub struct Listener {
     socket: Socket,
     addr: SocketAddr,
@@ -36,37 +38,37 @@ pub(crate) trait Io: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Io for T {}
 
 impl Listener {
-    /// Binds `addr`; port 0 takes a free one, which [`Listener::addr`] names.
-    /// Must be called within a tokio runtime.
+    /// Binds `addr`. Port 0 selects a free port, which [`Listener::addr`] returns. Must be called
+    /// within a tokio runtime.
     pub fn bind(addr: SocketAddr, options: BindOptions) -> Result<Self, Error> {
-        let failed = |source: io::Error| match source.kind() {
+        let to_error = |source: io::Error| match source.kind() {
             io::ErrorKind::AddrInUse => Error::InUse { addr },
             io::ErrorKind::AddrNotAvailable => Error::NoAddress { addr },
             io::ErrorKind::PermissionDenied => Error::Permission { addr },
             _ => Error::Bind { addr, source },
         };
         let socket = if addr.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
-        let socket = socket.map_err(failed)?;
-        socket.set_reuseaddr(true).map_err(failed)?;
+        let socket = socket.map_err(to_error)?;
+        socket.set_reuseaddr(true).map_err(to_error)?;
         if options.share_port {
-            socket.set_reuseport(true).map_err(failed)?;
+            socket.set_reuseport(true).map_err(to_error)?;
         }
-        socket.bind(addr).map_err(failed)?;
-        let tcp = socket.listen(limits::BACKLOG).map_err(failed)?;
-        let addr = tcp.local_addr().map_err(failed)?;
+        socket.bind(addr).map_err(to_error)?;
+        let tcp = socket.listen(limits::BACKLOG).map_err(to_error)?;
+        let addr = tcp.local_addr().map_err(to_error)?;
         Ok(Self { socket: Socket::Tcp(tcp), addr, connections_max: options.connections_max })
     }
 
-    /// Binds a Unix socket; a socket that an earlier process left at `path` is removed, another
-    /// kind of file is not. Must be called within a tokio runtime.
+    /// Binds a Unix socket. Removes a stale socket at `path`, but no other type of file. Must be
+    /// called within a tokio runtime.
     pub fn bind_unix(path: &Path) -> Result<Self, Error> {
         use std::os::unix::fs::FileTypeExt;
-        let failed = |source| Error::BindUnix { path: path.to_owned(), source };
-        let left = std::fs::symlink_metadata(path);
-        if left.is_ok_and(|left| left.file_type().is_socket()) {
-            std::fs::remove_file(path).map_err(failed)?;
+        let to_error = |source| Error::BindUnix { path: path.to_owned(), source };
+        let existing = std::fs::symlink_metadata(path);
+        if existing.is_ok_and(|existing| existing.file_type().is_socket()) {
+            std::fs::remove_file(path).map_err(to_error)?;
         }
-        let listener = UnixListener::bind(path).map_err(failed)?;
+        let listener = UnixListener::bind(path).map_err(to_error)?;
         let addr = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
         Ok(Self {
             socket: Socket::Unix { listener, path: path.to_owned() },
@@ -75,7 +77,7 @@ impl Listener {
         })
     }
 
-    /// The address that is bound, with its real port; of a Unix socket `0.0.0.0:0`.
+    /// Returns the bound address with the actual port, or `0.0.0.0:0` for a Unix socket.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
@@ -84,7 +86,8 @@ impl Listener {
         match &self.socket {
             Socket::Tcp(listener) => {
                 let (stream, peer) = listener.accept().await?;
-                // Answers are small and complete: waiting for more to send costs a delayed ACK.
+                // Responses are small and written whole, so Nagle's algorithm would only stall on a
+                // delayed ACK.
                 stream.set_nodelay(true)?;
                 Ok((Box::new(stream), peer))
             }
@@ -99,7 +102,7 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         if let Socket::Unix { path, .. } = &self.socket {
-            // Somebody may have removed it already.
+            // The file may have been removed already.
             let _ = std::fs::remove_file(path);
         }
     }

@@ -1,9 +1,10 @@
-//! What an HTTP/1 connection is doing, and when it has done so for too long.
+//! Tracks the phase of an HTTP/1 connection and enforces a timeout for each phase.
 //!
-//! hyper has one time for a request's head and for the pause before it. Go's `net/http`, whose
-//! limits clients know, has two: a head must come fast once it has begun, while a connection may be
-//! idle for longer than its client keeps it. So the phase is told here by what passes: bytes read
-//! and written ([`crate::stream`]), requests and their answers ([`crate::connection`]).
+//! hyper has a single timeout that covers both the request headers and the idle time before them.
+//! Clients expect the two separate timeouts of Go's `net/http`: headers must arrive quickly once
+//! they have started, but an idle connection must stay open until the client closes it. We
+//! therefore derive the phase ourselves, from reads and writes ([`crate::stream`]) and from
+//! requests and responses ([`crate::connection`]).
 
 use std::future::Future;
 use std::pin::Pin;
@@ -15,178 +16,181 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::limits;
 
-/// What a connection is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum At {
-    /// Nothing has been sent on it yet.
+pub(crate) enum ConnectionPhase {
+    /// The client has not sent anything yet.
     New,
     /// Between two requests.
     Idle,
-    /// A request's head has begun and is not complete.
+    /// The request line and headers are being received.
     Head,
-    /// A request is being answered; the handler has limits of its own, but for a client that takes
-    /// nothing.
+    /// A request is being handled. The handler has its own timeouts, so this phase only times out
+    /// if the client stops reading.
     Busy,
-    /// The answer is complete and not all of it is with the kernel.
+    /// The response is complete but has not been fully written to the socket.
     Flushing,
 }
 
-/// Shared by a connection's stream, its service and its clock, which run in one task.
-pub(crate) struct Phase(Mutex<State>);
+/// The phase of a connection. Shared by its stream, service and timer, which all run in one task.
+pub(crate) struct PhaseTracker(Mutex<State>);
 
 struct State {
-    at: At,
-    /// Since when; while a response waits for its client, since when the same part has been
-    /// waiting.
+    current: ConnectionPhase,
+    /// When the phase started, or when the current response chunk started waiting for the client.
     since: Instant,
-    /// What was read ends within a request's head.
+    /// Whether the input so far ends inside a request head.
     mid_head: bool,
-    /// The server leaves: until when the client of an idle connection may go by itself.
+    /// Set during shutdown to the deadline for closing the connection if it is idle.
     idle_until: Option<Instant>,
-    /// The client has been told that no further request is taken.
-    told: bool,
-    /// Bytes of the answer that hyper has and the kernel has not.
+    /// Whether a response has carried `Connection: close`.
+    close_announced: bool,
+    /// The number of response bytes that hyper has buffered but not yet written to the socket.
     n_unsent: usize,
-    /// Makes more of the answer, once the client has taken what there is.
-    maker: Option<Waker>,
+    /// Resumes the response body once the buffered bytes have been flushed.
+    body_waker: Option<Waker>,
 }
 
 impl State {
-    fn enter(&mut self, at: At) {
-        (self.at, self.since) = (at, Instant::now());
+    fn enter(&mut self, next: ConnectionPhase) {
+        (self.current, self.since) = (next, Instant::now());
     }
 }
 
-/// A request that is being answered, until it is dropped.
-pub(crate) struct Answering(pub Arc<Phase>);
+/// Keeps the connection in the `Busy` phase until it is dropped.
+pub(crate) struct InFlightGuard(pub Arc<PhaseTracker>);
 
-impl Phase {
+impl PhaseTracker {
     pub(crate) fn new() -> Self {
         Self(Mutex::new(State {
-            at: At::New,
+            current: ConnectionPhase::New,
             since: Instant::now(),
             mid_head: false,
             idle_until: None,
-            told: false,
+            close_announced: false,
             n_unsent: 0,
-            maker: None,
+            body_waker: None,
         }))
     }
 
-    /// Bytes were read; `mid_head`: they end within a head.
-    pub(crate) fn read(&self, mid_head: bool) {
+    /// Records a read. `mid_head` is true if the input ends inside a request head.
+    pub(crate) fn on_read(&self, mid_head: bool) {
         let mut state = self.0.lock();
         state.mid_head = mid_head;
-        if matches!(state.at, At::New | At::Idle) {
-            state.enter(At::Head);
+        if matches!(state.current, ConnectionPhase::New | ConnectionPhase::Idle) {
+            state.enter(ConnectionPhase::Head);
         }
     }
 
-    /// All that was written is with the kernel.
-    pub(crate) fn flushed(&self) {
+    /// Records that all output has been written to the socket.
+    pub(crate) fn on_flush(&self) {
         let mut state = self.0.lock();
         state.n_unsent = 0;
-        if let Some(maker) = state.maker.take() {
-            maker.wake();
+        if let Some(body_waker) = state.body_waker.take() {
+            body_waker.wake();
         }
-        if state.at == At::Flushing {
-            let next = if state.mid_head { At::Head } else { At::Idle };
+        if state.current == ConnectionPhase::Flushing {
+            let next = if state.mid_head { ConnectionPhase::Head } else { ConnectionPhase::Idle };
             state.enter(next);
         }
     }
 
-    /// Ready when the client has taken what was made of the answer, but for a little. hyper itself
-    /// would take as much as the longest head may have.
-    pub(crate) fn poll_room(&self, cx: &Context<'_>) -> Poll<()> {
+    /// Returns `Ready` if the amount of unsent data is below the limit. Without this, hyper would
+    /// buffer up to the maximum header size.
+    pub(crate) fn poll_capacity(&self, cx: &Context<'_>) -> Poll<()> {
         let mut state = self.0.lock();
         if state.n_unsent < limits::UNSENT_BYTES_MAX {
             return Poll::Ready(());
         }
-        if state.maker.replace(cx.waker().clone()).is_none() {
+        if state.body_waker.replace(cx.waker().clone()).is_none() {
             state.since = Instant::now();
         }
         Poll::Pending
     }
 
-    /// So much more of the answer has been made.
-    pub(crate) fn made(&self, bytes: usize) {
+    /// Records that the response body has handed `bytes` more bytes to hyper.
+    pub(crate) fn add_unsent(&self, bytes: usize) {
         self.0.lock().n_unsent += bytes;
     }
 
-    pub(crate) fn answering(self: &Arc<Self>) -> Answering {
-        self.0.lock().enter(At::Busy);
-        Answering(self.clone())
+    pub(crate) fn start_request(self: &Arc<Self>) -> InFlightGuard {
+        self.0.lock().enter(ConnectionPhase::Busy);
+        InFlightGuard(self.clone())
     }
 
-    /// From now on every answer is the last of its connection, and idle ones end at `idle_until`.
-    pub(crate) fn leave(&self, idle_until: Instant) {
+    /// Closes the connection after the next response, or at `idle_until` if it stays idle.
+    pub(crate) fn start_shutdown(&self, idle_until: Instant) {
         self.0.lock().idle_until = Some(idle_until);
     }
 
-    pub(crate) fn leaves(&self) -> bool {
+    pub(crate) fn is_shutting_down(&self) -> bool {
         self.0.lock().idle_until.is_some()
     }
 
-    pub(crate) fn tell(&self) {
-        self.0.lock().told = true;
+    pub(crate) fn announce_close(&self) {
+        self.0.lock().close_announced = true;
     }
 
-    pub(crate) fn told(&self) -> bool {
-        self.0.lock().told
+    pub(crate) fn close_announced(&self) -> bool {
+        self.0.lock().close_announced
     }
 
-    pub(crate) fn at(&self) -> At {
-        self.0.lock().at
+    pub(crate) fn current(&self) -> ConnectionPhase {
+        self.0.lock().current
     }
 
-    /// When the connection has been in its phase for too long.
-    fn due(&self) -> Option<Instant> {
+    /// Returns when the current phase times out.
+    fn deadline(&self) -> Option<Instant> {
         let state = self.0.lock();
-        let (since, leaving) = (state.since, state.idle_until);
-        match (state.at, leaving) {
-            (At::Busy, _) if state.maker.is_none() => None,
-            (At::Head, _) | (At::New, None) => Some(since + limits::HEADER_TIMEOUT),
-            (At::New, Some(until)) => {
-                Some(until.max(since + limits::NEW_GRACE).min(since + limits::HEADER_TIMEOUT))
+        let (since, idle_until) = (state.since, state.idle_until);
+        match (state.current, idle_until) {
+            (ConnectionPhase::Busy, _) if state.body_waker.is_none() => None,
+            (ConnectionPhase::Head, _) | (ConnectionPhase::New, None) => {
+                Some(since + limits::HEADER_TIMEOUT)
             }
-            (At::Idle, Some(until)) => Some(until.min(since + limits::IDLE_TIMEOUT)),
-            (At::Idle | At::Flushing | At::Busy, _) => Some(since + limits::IDLE_TIMEOUT),
+            (ConnectionPhase::New, Some(until)) => Some(
+                until.max(since + limits::FIRST_REQUEST_GRACE).min(since + limits::HEADER_TIMEOUT),
+            ),
+            (ConnectionPhase::Idle, Some(until)) => Some(until.min(since + limits::IDLE_TIMEOUT)),
+            (ConnectionPhase::Idle | ConnectionPhase::Flushing | ConnectionPhase::Busy, _) => {
+                Some(since + limits::IDLE_TIMEOUT)
+            }
         }
     }
 }
 
-impl Drop for Answering {
+impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.0.0.lock().enter(At::Flushing);
+        self.0.0.lock().enter(ConnectionPhase::Flushing);
     }
 }
 
-/// The one timer of a connection.
-pub(crate) struct Clock {
+/// A single timer that enforces all of a connection's timeouts.
+pub(crate) struct PhaseTimer {
     sleep: Pin<Box<Sleep>>,
-    phase: Arc<Phase>,
+    phase: Arc<PhaseTracker>,
 }
 
-impl Clock {
-    pub(crate) fn new(phase: Arc<Phase>) -> Self {
+impl PhaseTimer {
+    pub(crate) fn new(phase: Arc<PhaseTracker>) -> Self {
         let first = Instant::now() + limits::HEADER_TIMEOUT;
         Self { sleep: Box::pin(sleep_until(first)), phase }
     }
 
-    /// Ready when the phase has lasted too long. To be polled after whatever changes the phase; the
-    /// timer is moved only when it would ring too late, which is not once a request.
+    /// Returns `Ready` when the phase has timed out. Must be polled after every phase change.
+    ///
+    /// To avoid a reset per request, a pending timer is only reset if it would fire too late.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let due = self.phase.due();
-        if let Some(due) = due
-            && due < self.sleep.deadline()
+        let deadline = self.phase.deadline();
+        if let Some(deadline) = deadline
+            && deadline < self.sleep.deadline()
         {
-            self.sleep.as_mut().reset(due);
+            self.sleep.as_mut().reset(deadline);
         }
         while self.sleep.as_mut().poll(cx).is_ready() {
             let now = Instant::now();
-            match due {
-                Some(due) if due <= now => return Poll::Ready(()),
-                Some(due) => self.sleep.as_mut().reset(due),
+            match deadline {
+                Some(deadline) if deadline <= now => return Poll::Ready(()),
+                Some(deadline) => self.sleep.as_mut().reset(deadline),
                 None => self.sleep.as_mut().reset(now + limits::IDLE_TIMEOUT),
             }
         }

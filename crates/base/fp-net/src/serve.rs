@@ -1,6 +1,6 @@
-//! Accepts connections, serves HTTP/1.1 or HTTP/2 on each, and drains.
+//! Accepts connections, serves HTTP/1.1 or HTTP/2 on them, and drains them at shutdown.
 //!
-//! One task owns the listener and joins every connection's task.
+//! One task owns the listener and joins all connection tasks.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -17,33 +17,38 @@ use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::clear;
 use crate::connection;
-use crate::eviction::{self, Connections, Owner};
-use crate::farewell::Leaving;
+use crate::eviction::{self, ConnectionOwner, Connections};
+use crate::goaway::ShutdownHandle;
 use crate::limits;
 use crate::listener::{Io, Listener};
+use crate::plaintext;
 use crate::stream::Stream;
 use crate::tls::{ClientCert, Peer, Tls};
 
-/// A server that runs. Dropping it ends every connection at once; [`Serving::drain`] is gentle.
-pub struct Serving {
-    left: watch::Sender<Option<Instant>>,
-    /// Closed when every client has been told.
-    untold: mpsc::Receiver<Infallible>,
+/// A handle to a running server. Dropping it closes all connections immediately. Use
+/// [`ServerHandle::drain`] to shut down gracefully.
+pub struct ServerHandle {
+    shutdown_tx: watch::Sender<Option<Instant>>,
+    /// Closed once every connection has sent its GOAWAY.
+    goaway_pending: mpsc::Receiver<Infallible>,
     task: JoinHandle<JoinSet<()>>,
 }
 
-/// How a drain ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Drained {
-    /// Connections that were still busy at the deadline and were cut.
-    pub n_cut: usize,
+pub struct DrainOutcome {
+    /// The number of connections that were aborted because they were still busy at the deadline.
+    pub n_aborted: usize,
 }
 
-/// Serves `handler` on every connection of `listener` from now on. `streams_max` limits the
-/// HTTP/2 streams of one connection; 0 takes [`limits::STREAMS_MAX`].
-pub fn serve<H, F, B>(listener: Listener, tls: Arc<Tls>, streams_max: u32, handler: H) -> Serving
+/// Starts serving TLS connections from `listener` with `handler`. `streams_max` limits the number
+/// of HTTP/2 streams per connection, and 0 selects [`limits::STREAMS_MAX`].
+pub fn serve<H, F, B>(
+    listener: Listener,
+    tls: Arc<Tls>,
+    streams_max: u32,
+    handler: H,
+) -> ServerHandle
 where
     H: Fn(Request<Incoming>, Arc<Peer>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
@@ -53,8 +58,8 @@ where
     start(listener, Some(tls), streams_max, handler)
 }
 
-/// The same without TLS; HTTP/2 is known by its preface.
-pub fn serve_clear<H, F, B>(listener: Listener, streams_max: u32, handler: H) -> Serving
+/// Like [`serve`], but without TLS. HTTP/2 is detected by its preface.
+pub fn serve_plaintext<H, F, B>(listener: Listener, streams_max: u32, handler: H) -> ServerHandle
 where
     H: Fn(Request<Incoming>, Arc<Peer>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
@@ -69,55 +74,60 @@ fn start<H, F, B>(
     tls: Option<Arc<Tls>>,
     streams_max: u32,
     handler: H,
-) -> Serving
+) -> ServerHandle
 where
     H: Fn(Request<Incoming>, Arc<Peer>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<B>> + Send + 'static,
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let (left, seen) = watch::channel(None);
-    let (untold, all_told) = mpsc::channel(1);
-    let leaving = Leaving { left: seen, untold };
+    let (shutdown_tx, shutdown_rx) = watch::channel(None);
+    let (goaway_pending, goaways_sent) = mpsc::channel(1);
+    let shutdown = ShutdownHandle { signal: shutdown_rx, goaway_pending };
     let streams_max = if streams_max == 0 { limits::STREAMS_MAX } else { streams_max };
-    let task = tokio::spawn(accept_loop(listener, tls, streams_max, handler, leaving));
-    Serving { left, untold: all_told, task }
+    let task = tokio::spawn(accept_loop(listener, tls, streams_max, handler, shutdown));
+    ServerHandle { shutdown_tx, goaway_pending: goaways_sent, task }
 }
 
-impl Serving {
-    /// Waits until nothing is accepted any more. Before [`Serving::leave`] that is a fault.
-    pub async fn ended(&self) {
-        // Whoever accepts holds a receiver, and so do its connections, which end with it.
-        self.left.closed().await;
+impl ServerHandle {
+    /// Waits until the server has stopped. If that happens before [`ServerHandle::start_shutdown`],
+    /// the accept loop has failed.
+    pub async fn stopped(&self) {
+        // The receivers are held by the accept loop and by the connection tasks that it owns.
+        self.shutdown_tx.closed().await;
     }
 
-    /// Stops accepting connections and asks every client to leave. HTTP/2 clients get a GOAWAY
-    /// before their next response, or soon if there is none; HTTP/1 clients get `Connection: close`
-    /// with their next response. Returns when every GOAWAY has been sent. An HTTP/1 connection that
-    /// stays idle is closed after `idle`; below [`limits::IDLE_TIMEOUT`] a client may send on it
-    /// just then, and fail.
-    pub async fn leave(&mut self, idle: Duration) {
-        self.left.send_replace(Some(Instant::now() + idle));
-        // A handshake that stalls is not waited for.
-        let _ = timeout(limits::GOAWAY_TIMEOUT, self.untold.recv()).await;
+    /// Stops accepting connections and asks all clients to disconnect. Returns when every GOAWAY
+    /// has been sent.
+    ///
+    /// HTTP/2 clients get a GOAWAY before their next response, or after a short delay if there is
+    /// none. HTTP/1 clients get `Connection: close` with their next response.
+    ///
+    /// An HTTP/1 connection that stays idle is closed after `idle`. If that is less than
+    /// [`limits::IDLE_TIMEOUT`], a request can race with the close and fail.
+    pub async fn start_shutdown(&mut self, idle: Duration) {
+        self.shutdown_tx.send_replace(Some(Instant::now() + idle));
+        // The timeout keeps a stalled handshake from blocking shutdown.
+        let _ = timeout(limits::GOAWAY_TIMEOUT, self.goaway_pending.recv()).await;
     }
 
-    /// Leaves, if it has not yet and then without idle connections, and waits until every
-    /// connection has ended, `deadline` at most. Long answers (watches) must be ended by the
-    /// handler.
-    pub async fn drain(self, deadline: Duration) -> Drained {
-        self.left.send_if_modified(|until| {
+    /// Waits up to `deadline` for all connections to close, then aborts the rest.
+    ///
+    /// If shutdown has not started yet, this starts it and closes idle connections immediately. The
+    /// handler is responsible for ending long-running responses such as watches.
+    pub async fn drain(self, deadline: Duration) -> DrainOutcome {
+        self.shutdown_tx.send_if_modified(|until| {
             let first = until.is_none();
             until.get_or_insert_with(Instant::now);
             first
         });
-        let Ok(mut connections) = self.task.await else { return Drained { n_cut: 0 } };
+        let Ok(mut connections) = self.task.await else { return DrainOutcome { n_aborted: 0 } };
         let all = async { while connections.join_next().await.is_some() {} };
         let _ = timeout(deadline, all).await;
-        let n_cut = connections.len();
-        // A handler that is computing cannot be aborted.
+        let n_aborted = connections.len();
+        // A CPU-bound handler cannot be aborted until it yields.
         let _ = timeout(limits::CLOSE_TIMEOUT, connections.shutdown()).await;
-        Drained { n_cut }
+        DrainOutcome { n_aborted }
     }
 }
 
@@ -126,7 +136,7 @@ async fn accept_loop<H, F, B>(
     tls: Option<Arc<Tls>>,
     streams_max: u32,
     handler: H,
-    mut leaving: Leaving,
+    mut shutdown: ShutdownHandle,
 ) -> JoinSet<()>
 where
     H: Fn(Request<Incoming>, Arc<Peer>) -> F + Clone + Send + Sync + 'static,
@@ -140,13 +150,13 @@ where
         let full = connections.is_full();
         tokio::select! {
             biased;
-            // The sender is gone or said leave: either way nobody more is let in.
-            _ = leaving.left.changed() => return connections.into_tasks(),
+            // Stop accepting when shutdown starts or the handle is dropped.
+            _ = shutdown.signal.changed() => return connections.into_tasks(),
             Some(_) = connections.join_next() => {}
             accepted = listener.accept(), if !full => match accepted {
                 Ok((stream, addr)) => {
-                    let (tls, handler, leaving) = (tls.clone(), handler.clone(), leaving.clone());
-                    let owner = Owner::default();
+                    let (tls, handler, shutdown) = (tls.clone(), handler.clone(), shutdown.clone());
+                    let owner = ConnectionOwner::default();
                     connections.spawn(owner.clone(), async move {
                         let peer = |cert| Arc::new(Peer { owner, ..Peer::new(addr, cert) });
                         match tls {
@@ -158,34 +168,34 @@ where
                                 let h2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
                                 let stream = Stream::new(stream);
                                 let peer = peer(cert);
-                                connection::serve(stream, h2, peer, streams_max, handler, leaving).await;
+                                connection::serve(stream, h2, peer, streams_max, handler, shutdown).await;
                             }
                             None => {
-                                let Some((h2, stream)) = sniffed(stream, addr).await else { return };
+                                let Some((h2, stream)) = detect_protocol(stream, addr).await else { return };
                                 let peer = peer(ClientCert::None);
-                                connection::serve(stream, h2, peer, streams_max, handler, leaving).await;
+                                connection::serve(stream, h2, peer, streams_max, handler, shutdown).await;
                             }
                         }
                     });
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "accept a connection");
-                    tokio::time::sleep(limits::ACCEPT_PAUSE).await;
+                    tracing::warn!(%error, "cannot accept a connection");
+                    tokio::time::sleep(limits::ACCEPT_RETRY_DELAY).await;
                 }
             },
         }
     }
 }
 
-/// What takes the place of the handshake without TLS.
-async fn sniffed(
+/// Detects the HTTP version of a plaintext connection. TLS connections use ALPN instead.
+async fn detect_protocol(
     stream: Box<dyn Io>,
     addr: std::net::SocketAddr,
 ) -> Option<(bool, Stream<Box<dyn Io>>)> {
-    match timeout(limits::HEADER_TIMEOUT, clear::sniff(stream)).await {
+    match timeout(limits::HEADER_TIMEOUT, plaintext::sniff(stream)).await {
         Ok(Ok(sniffed)) => Some(sniffed),
         Ok(Err(error)) => {
-            tracing::debug!(%addr, %error, "first bytes");
+            tracing::debug!(%addr, %error, "cannot detect the HTTP version");
             None
         }
         Err(_) => None,
@@ -201,15 +211,15 @@ async fn handshake(
     let accept = TlsAcceptor::from(config.server.clone()).accept(stream);
     match timeout(limits::HANDSHAKE_TIMEOUT, accept).await {
         Ok(Ok(stream)) => {
-            let cert = config.check(stream.get_ref().1.peer_certificates());
+            let cert = config.verify_client(stream.get_ref().1.peer_certificates());
             Some((stream, cert))
         }
         Ok(Err(error)) => {
-            tracing::debug!(%addr, %error, "TLS handshake");
+            tracing::debug!(%addr, %error, "TLS handshake failed");
             None
         }
         Err(_) => {
-            tracing::debug!(%addr, "TLS handshake took too long");
+            tracing::debug!(%addr, "TLS handshake timed out");
             None
         }
     }

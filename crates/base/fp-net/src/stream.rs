@@ -1,9 +1,9 @@
-//! A connection's bytes: those read ahead come first, and what they say in either version of HTTP
-//! is followed, so that no client takes more memory or time than [`limits`] allows.
+//! Wraps a connection's byte stream to enforce [`limits`] for both HTTP versions.
 //!
-//! The end of a connection that the client was told to leave is lingering: what the client had
-//! under way by then is read and dropped. A socket that is closed with bytes unread is reset, and a
-//! reset can overtake the last answer on its way to the client.
+//! The wrapper also replays the bytes that were read during protocol detection, and implements a
+//! lingering close: after we ask a client to disconnect, we read and discard any data that it had
+//! already sent. Closing a socket with unread data causes a TCP reset, which can make the client
+//! lose the last response.
 
 use std::future::Future;
 use std::io;
@@ -16,58 +16,58 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Sleep, sleep};
 
 use crate::frame_limits::FrameLimits;
-use crate::framing::Gate;
+use crate::framing::FramingValidator;
 use crate::limits;
-use crate::phase::Phase;
+use crate::phase::PhaseTracker;
 
-/// Seats of long heads, for all connections.
+/// Limits the number of long request heads being read across all connections.
 static LONG_HEADS: Semaphore = Semaphore::const_new(limits::LONG_HEADS_MAX);
 
 pub(crate) struct Stream<S> {
     inner: S,
-    ahead: Vec<u8>,
-    n_given: usize,
+    prefix: Vec<u8>,
+    prefix_pos: usize,
     protocol: Protocol,
-    /// A long head is being read.
-    seat: Option<SemaphorePermit<'static>>,
-    /// Bytes read and written since other connections had their turn.
-    n_moved: usize,
+    /// Held while a long request head is being read.
+    long_head_permit: Option<SemaphorePermit<'static>>,
+    bytes_since_yield: usize,
     lingering: Option<Lingering>,
 }
 
-/// Follows what the client sends.
+/// The protocol-specific state for inspecting the client's input.
 enum Protocol {
     Unknown,
-    Http1 { gate: Gate, phase: Arc<Phase>, head_bytes: usize },
+    Http1 { validator: FramingValidator, phase: Arc<PhaseTracker>, head_bytes: usize },
     Http2(FrameLimits),
 }
 
 impl Protocol {
-    /// Looks at bytes that were read. Returns the length of a head that is not complete.
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+    /// Inspects received bytes. Returns the length of the incomplete request head, or 0 if there is
+    /// none.
+    fn on_read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Unknown => Ok(0),
-            Self::Http1 { gate, phase, head_bytes } => {
-                gate.pass(bytes);
-                phase.read(gate.mid_head());
+            Self::Http1 { validator: gate, phase, head_bytes } => {
+                gate.inspect(bytes);
+                phase.on_read(gate.mid_head());
                 *head_bytes = if gate.mid_head() { *head_bytes + bytes.len() } else { 0 };
                 Ok(*head_bytes)
             }
             Self::Http2(frames) => {
-                frames.read(bytes).map_err(io::Error::other)?;
+                frames.on_read(bytes).map_err(io::Error::other)?;
                 Ok(frames.head_bytes())
             }
         }
     }
 
-    fn wrote(&mut self, bytes: usize) {
+    fn on_write(&mut self, bytes: usize) {
         match self {
             Self::Unknown | Self::Http1 { .. } => {}
-            Self::Http2(frames) => frames.wrote(bytes),
+            Self::Http2(frames) => frames.on_write(bytes),
         }
     }
 
-    fn phase(&self) -> Option<&Phase> {
+    fn phase(&self) -> Option<&PhaseTracker> {
         match self {
             Self::Http1 { phase, .. } => Some(phase),
             Self::Unknown | Self::Http2(_) => None,
@@ -75,57 +75,71 @@ impl Protocol {
     }
 }
 
-/// Our side is closed.
+/// The remaining time and byte budget of a lingering close.
 struct Lingering {
-    left: Pin<Box<Sleep>>,
+    deadline: Pin<Box<Sleep>>,
     bytes_left: usize,
 }
 
 impl<S> Stream<S> {
     pub(crate) fn new(inner: S) -> Self {
-        Self::after(Vec::new(), inner)
+        Self::with_prefix(Vec::new(), inner)
     }
 
-    /// A stream some of whose bytes have been read.
-    pub(crate) fn after(ahead: Vec<u8>, inner: S) -> Self {
+    /// Creates a stream that yields `prefix` before reading from `inner`.
+    pub(crate) fn with_prefix(prefix: Vec<u8>, inner: S) -> Self {
         let protocol = Protocol::Unknown;
-        Self { inner, ahead, n_given: 0, protocol, seat: None, n_moved: 0, lingering: None }
+        Self {
+            inner,
+            prefix,
+            prefix_pos: 0,
+            protocol,
+            long_head_permit: None,
+            bytes_since_yield: 0,
+            lingering: None,
+        }
     }
 
-    /// The same, of HTTP/1: what is read goes through a gate, and what passes makes the phase.
-    pub(crate) fn http1(self, phase: Arc<Phase>) -> Self {
-        Self { protocol: Protocol::Http1 { gate: Gate::new(), phase, head_bytes: 0 }, ..self }
+    /// Enables HTTP/1 framing validation and phase tracking.
+    pub(crate) fn http1(self, phase: Arc<PhaseTracker>) -> Self {
+        Self {
+            protocol: Protocol::Http1 { validator: FramingValidator::new(), phase, head_bytes: 0 },
+            ..self
+        }
     }
 
     pub(crate) fn http2(self) -> Self {
         Self { protocol: Protocol::Http2(FrameLimits::new()), ..self }
     }
 
-    /// Lets other connections have their turn after [`limits::TURN_BYTES`]. A fast client would
-    /// otherwise keep its thread for megabytes.
-    fn poll_turn(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if self.n_moved < limits::TURN_BYTES {
+    /// Yields to other tasks after [`limits::YIELD_AFTER_BYTES`]. Otherwise, a fast client could
+    /// occupy the thread for megabytes at a time.
+    fn poll_yield(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.bytes_since_yield < limits::YIELD_AFTER_BYTES {
             return Poll::Ready(());
         }
-        self.n_moved = 0;
+        self.bytes_since_yield = 0;
         cx.waker().wake_by_ref();
         Poll::Pending
     }
 
-    /// Takes a seat for a long head, and gives it back when the head is complete.
-    fn seat(&mut self, head_bytes: usize) -> io::Result<()> {
+    /// Acquires a permit once a request head becomes long, and releases it when the head is
+    /// complete.
+    fn update_long_head_permit(&mut self, head_bytes: usize) -> io::Result<()> {
         if head_bytes <= limits::LONG_HEAD_BYTES {
-            self.seat = None;
-        } else if self.seat.is_none() {
-            let seat = LONG_HEADS.try_acquire();
-            self.seat = Some(seat.map_err(|_| io::Error::other("too many long heads"))?);
+            self.long_head_permit = None;
+        } else if self.long_head_permit.is_none() {
+            let permit = LONG_HEADS.try_acquire();
+            self.long_head_permit = Some(permit.map_err(|_| {
+                io::Error::other("too many concurrent requests with large headers")
+            })?);
         }
         Ok(())
     }
 }
 
 impl<S: AsyncRead + Unpin> Stream<S> {
-    /// Reads until the client closes, or sends or waits for too long.
+    /// Discards input until the client closes the connection or exceeds the time or byte limit.
     fn poll_linger(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(lingering) = &mut self.lingering else { return Poll::Ready(()) };
         let mut scratch = [0; 4096];
@@ -139,7 +153,7 @@ impl<S: AsyncRead + Unpin> Stream<S> {
                     }
                 }
                 Poll::Ready(_) => return Poll::Ready(()),
-                Poll::Pending => return lingering.left.as_mut().poll(cx),
+                Poll::Pending => return lingering.deadline.as_mut().poll(cx),
             }
         }
     }
@@ -152,27 +166,27 @@ impl<S: AsyncRead + Unpin> AsyncRead for Stream<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        ready!(this.poll_turn(cx));
+        ready!(this.poll_yield(cx));
         let before = buf.filled().len();
-        let ahead = &this.ahead[this.n_given..];
-        if ahead.is_empty() && buf.remaining() > limits::READ_BYTES_MAX {
+        let prefix = &this.prefix[this.prefix_pos..];
+        if prefix.is_empty() && buf.remaining() > limits::READ_BYTES_MAX {
             // hyper doubles its buffer whenever a read fills it.
             let mut part = ReadBuf::new(buf.initialize_unfilled_to(limits::READ_BYTES_MAX));
             ready!(Pin::new(&mut this.inner).poll_read(cx, &mut part))?;
             let n = part.filled().len();
             buf.advance(n);
-        } else if ahead.is_empty() {
+        } else if prefix.is_empty() {
             ready!(Pin::new(&mut this.inner).poll_read(cx, buf))?;
         } else {
-            let n = buf.remaining().min(ahead.len());
-            buf.put_slice(&ahead[..n]);
-            this.n_given += n;
+            let n = buf.remaining().min(prefix.len());
+            buf.put_slice(&prefix[..n]);
+            this.prefix_pos += n;
         }
         let read = &mut buf.filled_mut()[before..];
-        this.n_moved += read.len();
+        this.bytes_since_yield += read.len();
         if !read.is_empty() {
-            let head_bytes = this.protocol.read(read)?;
-            this.seat(head_bytes)?;
+            let head_bytes = this.protocol.on_read(read)?;
+            this.update_long_head_permit(head_bytes)?;
         }
         Poll::Ready(Ok(()))
     }
@@ -185,10 +199,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_turn(cx));
+        ready!(this.poll_yield(cx));
         let n = ready!(Pin::new(&mut this.inner).poll_write(cx, buf))?;
-        this.n_moved += n;
-        this.protocol.wrote(n);
+        this.bytes_since_yield += n;
+        this.protocol.on_write(n);
         Poll::Ready(Ok(n))
     }
 
@@ -198,10 +212,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        ready!(this.poll_turn(cx));
+        ready!(this.poll_yield(cx));
         let n = ready!(Pin::new(&mut this.inner).poll_write_vectored(cx, bufs))?;
-        this.n_moved += n;
-        this.protocol.wrote(n);
+        this.bytes_since_yield += n;
+        this.protocol.on_write(n);
         Poll::Ready(Ok(n))
     }
 
@@ -212,7 +226,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         ready!(Pin::new(&mut this.inner).poll_flush(cx))?;
-        this.protocol.phase().into_iter().for_each(Phase::flushed);
+        this.protocol.phase().into_iter().for_each(PhaseTracker::on_flush);
         Poll::Ready(Ok(()))
     }
 
@@ -220,11 +234,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
         let this = self.get_mut();
         if this.lingering.is_none() {
             ready!(Pin::new(&mut this.inner).poll_shutdown(cx))?;
-            if this.protocol.phase().is_some_and(|phase| !phase.told()) {
+            if this.protocol.phase().is_some_and(|phase| !phase.close_announced()) {
                 return Poll::Ready(Ok(()));
             }
-            let left = Box::pin(sleep(limits::LINGER));
-            this.lingering = Some(Lingering { left, bytes_left: limits::LINGER_BYTES_MAX });
+            let deadline = Box::pin(sleep(limits::LINGER));
+            this.lingering = Some(Lingering { deadline, bytes_left: limits::LINGER_BYTES_MAX });
         }
         this.poll_linger(cx).map(Ok)
     }

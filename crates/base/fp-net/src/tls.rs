@@ -1,8 +1,9 @@
-//! TLS configuration: certificates by server name, versions, suites, and client certificates.
+//! Server-side TLS configuration: SNI certificates, versions, cipher suites and client
+//! certificates.
 //!
-//! As in Go's API server a client certificate is asked for, never demanded, and the handshake
-//! proves only that the peer holds its key. Whether the client CA signed it is checked afterwards:
-//! a certificate of a stranger beside a good token does no harm.
+//! As in kube-apiserver, a client certificate is requested but never required, and the handshake
+//! only proves that the peer holds the private key. The certificate is verified against the client
+//! CA afterwards, so a client with an untrusted certificate can still authenticate with a token.
 
 use std::any::Any;
 use std::net::SocketAddr;
@@ -21,42 +22,43 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::Error;
 
-/// A certificate chain and its key, PEM.
+/// A PEM-encoded certificate chain and its private key.
 #[derive(Clone)]
-pub struct PemPair {
+pub struct CertAndKey {
     pub chain: Vec<u8>,
     pub key: Vec<u8>,
 }
 
-/// What the `--tls-*` flags and `--client-ca-file` say.
+/// The values of the `--tls-*` flags and `--client-ca-file`.
 #[derive(Clone)]
 pub struct TlsOptions {
-    /// Serves every name that no entry of `sni` matches.
-    pub default: PemPair,
-    /// `--tls-sni-cert-key`: names (or `*.` patterns) and their pair; without names, those of the
-    /// certificate count.
-    pub sni: Vec<(Vec<String>, PemPair)>,
-    /// PEM bundle; `None`: client certificates are not asked for.
+    /// The certificate for server names that match no entry in `sni`.
+    pub default: CertAndKey,
+    /// The certificates from `--tls-sni-cert-key`, each with its server names or `*.` patterns. If
+    /// an entry lists no names, the names in the certificate are used.
+    pub sni: Vec<(Vec<String>, CertAndKey)>,
+    /// The client CA bundle in PEM format. If `None`, client certificates are not requested.
     pub client_ca: Option<Vec<u8>>,
     /// `VersionTLS12` (default when empty) or `VersionTLS13`.
     pub min_version: String,
-    /// Go's names; empty: all. TLS 1.3 suites are always on, as in Go.
+    /// The enabled cipher suites, by their Go names. Empty enables all. As in Go, TLS 1.3 suites
+    /// are always enabled.
     pub cipher_suites: Vec<String>,
-    /// IANA group numbers in order of preference; empty: the defaults, post-quantum first.
+    /// IANA group numbers in order of preference. Empty selects the defaults, which prefer
+    /// post-quantum groups.
     pub curves: Vec<u16>,
     /// Offers HTTP/2 (`--disable-http2-serving` turns it off).
     pub http2: bool,
 }
 
-/// The current configuration; [`Tls::replace`] swaps it for connections to come.
+/// A TLS configuration that can be swapped at runtime with [`Tls::replace`].
 pub struct Tls {
     current: ArcSwap<Config>,
 }
 
-/// One configuration.
 pub(crate) struct Config {
     pub server: Arc<ServerConfig>,
-    clients: Option<Arc<dyn ClientCertVerifier>>,
+    ca_verifier: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 /// The other side of a connection.
@@ -64,15 +66,15 @@ pub(crate) struct Config {
 pub struct Peer {
     pub addr: SocketAddr,
     pub cert: ClientCert,
-    /// What the handler found out about `cert`, so that it need not find it out per request.
-    pub memo: OnceLock<Box<dyn Any + Send + Sync>>,
-    /// Whose connection this is, for the limit on connections. The handler sets it.
-    pub owner: crate::eviction::Owner,
+    /// Lets the handler cache data derived from `cert` for the lifetime of the connection.
+    pub cert_cache: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// The user that this connection counts against for eviction. Set by the handler.
+    pub owner: crate::eviction::ConnectionOwner,
 }
 
 impl Peer {
     pub fn new(addr: SocketAddr, cert: ClientCert) -> Self {
-        Self { addr, cert, memo: OnceLock::new(), owner: Arc::default() }
+        Self { addr, cert, cert_cache: OnceLock::new(), owner: Arc::default() }
     }
 }
 
@@ -80,22 +82,24 @@ impl Peer {
 #[derive(Debug)]
 pub enum ClientCert {
     None,
-    /// The client CA vouches for it. `not_after_secs` (Unix time) must be checked per request: a
-    /// connection may outlive its certificate.
+    /// The certificate was issued by the client CA. `not_after_secs` (Unix time) must be checked on
+    /// every request, because a connection can outlive its certificate.
     Verified {
         der: CertificateDer<'static>,
         not_after_secs: i64,
     },
-    /// Presented, and not of the client CA (or expired, or not for clients): why.
-    Refused(String),
+    /// The certificate is untrusted, expired or not valid for client authentication. Holds the
+    /// reason.
+    Rejected(String),
 }
 
 impl ClientCert {
-    /// The certificate that may be trusted at this moment, or why there is none.
+    /// Returns the certificate if it is currently valid, `None` if the client sent none, or the
+    /// reason for rejecting it.
     pub fn trusted(&self) -> Result<Option<&[u8]>, &str> {
         match self {
             Self::None => Ok(None),
-            Self::Refused(why) => Err(why),
+            Self::Rejected(why) => Err(why),
             Self::Verified { der, not_after_secs } => {
                 let now_secs = UnixTime::now().as_secs();
                 let valid = u64::try_from(*not_after_secs).is_ok_and(|end| now_secs <= end);
@@ -110,7 +114,7 @@ impl Tls {
         Ok(Self { current: ArcSwap::from_pointee(Config::build(options)?) })
     }
 
-    /// Uses `options` for new connections; on an error the old ones stay.
+    /// Applies `options` to new connections. On error, the previous configuration stays in effect.
     pub fn replace(&self, options: &TlsOptions) -> Result<(), Error> {
         self.current.store(Arc::new(Config::build(options)?));
         Ok(())
@@ -129,21 +133,21 @@ impl Config {
             "VersionTLS13" => &[&rustls::version::TLS13],
             other => return Err(Error::Version(other.to_owned())),
         };
-        let resolver = Resolver::build(options, &provider)?;
-        let (asks, clients) = match &options.client_ca {
+        let resolver = SniResolver::build(options, &provider)?;
+        let (handshake_verifier, ca_verifier) = match &options.client_ca {
             None => (None, None),
             Some(bundle) => {
                 let chain = client_verifier(bundle, &provider)?;
                 let hints = chain.root_hint_subjects().to_vec();
                 let algorithms = provider.signature_verification_algorithms;
-                let asks = Arc::new(ProvesKey { hints, algorithms });
-                (Some(asks as Arc<dyn ClientCertVerifier>), Some(chain))
+                let handshake_verifier = Arc::new(KeyPossessionVerifier { hints, algorithms });
+                (Some(handshake_verifier as Arc<dyn ClientCertVerifier>), Some(chain))
             }
         };
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .map_err(|e| Error::Certificate(e.to_string()))?;
-        let builder = match asks {
+        let builder = match handshake_verifier {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
@@ -152,19 +156,20 @@ impl Config {
             server.alpn_protocols.push(b"h2".to_vec());
         }
         server.alpn_protocols.push(b"http/1.1".to_vec());
-        Ok(Self { server: Arc::new(server), clients })
+        Ok(Self { server: Arc::new(server), ca_verifier })
     }
 
     /// Checks the chain that a peer presented.
-    pub fn check(&self, presented: Option<&[CertificateDer<'static>]>) -> ClientCert {
-        let (Some(verifier), Some([leaf, above @ ..])) = (&self.clients, presented) else {
+    pub fn verify_client(&self, presented: Option<&[CertificateDer<'static>]>) -> ClientCert {
+        let (Some(verifier), Some([leaf, intermediates @ ..])) = (&self.ca_verifier, presented)
+        else {
             return ClientCert::None;
         };
-        if let Err(why) = verifier.verify_client_cert(leaf, above, UnixTime::now()) {
-            return ClientCert::Refused(why.to_string());
+        if let Err(why) = verifier.verify_client_cert(leaf, intermediates, UnixTime::now()) {
+            return ClientCert::Rejected(why.to_string());
         }
         match X509Certificate::from_der(leaf) {
-            Err(why) => ClientCert::Refused(why.to_string()),
+            Err(why) => ClientCert::Rejected(why.to_string()),
             Ok((_, parsed)) => ClientCert::Verified {
                 der: leaf.clone(),
                 not_after_secs: parsed.validity().not_after.timestamp(),
@@ -182,7 +187,7 @@ fn provider(options: &TlsOptions) -> Result<CryptoProvider, Error> {
             None => String::new(),
         };
         for name in &options.cipher_suites {
-            // Go appends `_SHA256` to the ChaCha20 names, or not: both are accepted.
+            // Go accepts the ChaCha20 names with or without the `_SHA256` suffix.
             if !known.iter().any(|s| same_suite(&name_of(s), name)) {
                 return Err(Error::CipherSuite(name.clone()));
             }
@@ -202,9 +207,10 @@ fn provider(options: &TlsOptions) -> Result<CryptoProvider, Error> {
     Ok(provider)
 }
 
-fn same_suite(ours: &str, asked: &str) -> bool {
-    ours == asked
-        || (asked.ends_with("CHACHA20_POLY1305") && ours.strip_suffix("_SHA256") == Some(asked))
+fn same_suite(supported: &str, requested: &str) -> bool {
+    supported == requested
+        || (requested.ends_with("CHACHA20_POLY1305")
+            && supported.strip_suffix("_SHA256") == Some(requested))
 }
 
 fn client_verifier(
@@ -212,7 +218,7 @@ fn client_verifier(
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ClientCertVerifier>, Error> {
     let mut roots = RootCertStore::empty();
-    for cert in certificates("client CA bundle", bundle)? {
+    for cert in parse_certificates("client CA bundle", bundle)? {
         roots.add(cert).map_err(|e| Error::Certificate(format!("client CA: {e}")))?;
     }
     WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone())
@@ -220,23 +226,27 @@ fn client_verifier(
         .map_err(|e| Error::Certificate(format!("client CA: {e}")))
 }
 
-fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
+fn parse_certificates(
+    what: &'static str,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, Error> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match all {
-        Ok(list) if list.is_empty() => Err(Error::Pem { what, why: "no certificate in it".into() }),
+        Ok(list) if list.is_empty() => Err(Error::Pem { what, why: "no certificate found".into() }),
         Ok(list) => Ok(list),
         Err(why) => Err(Error::Pem { what, why: why.to_string() }),
     }
 }
 
-/// Accepts every certificate whose key the peer holds; [`Config::check`] does the rest.
+/// Accepts any certificate whose private key the peer holds. [`Config::verify_client`] verifies the
+/// chain later.
 #[derive(Debug)]
-struct ProvesKey {
+struct KeyPossessionVerifier {
     hints: Vec<DistinguishedName>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ClientCertVerifier for ProvesKey {
+impl ClientCertVerifier for KeyPossessionVerifier {
     fn client_auth_mandatory(&self) -> bool {
         false
     }
@@ -248,7 +258,7 @@ impl ClientCertVerifier for ProvesKey {
     fn verify_client_cert(
         &self,
         _leaf: &CertificateDer<'_>,
-        _above: &[CertificateDer<'_>],
+        _intermediates: &[CertificateDer<'_>],
         _now: UnixTime,
     ) -> Result<ClientCertVerified, rustls::Error> {
         Ok(ClientCertVerified::assertion())
@@ -277,29 +287,30 @@ impl ClientCertVerifier for ProvesKey {
     }
 }
 
-/// Chooses the certificate by the name that the client asks for.
+/// Selects the server certificate by SNI.
 #[derive(Debug)]
-struct Resolver {
+struct SniResolver {
     default: Arc<CertifiedKey>,
-    /// Lower-case names; `*.x` matches one more label. In the order given: the first match counts.
-    named: Vec<(String, Arc<CertifiedKey>)>,
+    /// Lowercase names in configuration order. The first match wins, and `*` matches exactly one
+    /// label.
+    by_name: Vec<(String, Arc<CertifiedKey>)>,
 }
 
-impl Resolver {
+impl SniResolver {
     fn build(options: &TlsOptions, provider: &Arc<CryptoProvider>) -> Result<Self, Error> {
-        let mut named = Vec::new();
-        for (names, pair) in &options.sni {
-            let key = Arc::new(certified(pair, provider)?);
+        let mut by_name = Vec::new();
+        for (names, cert_and_key) in &options.sni {
+            let key = Arc::new(load_certified_key(cert_and_key, provider)?);
             let names = if names.is_empty() { certificate_names(&key) } else { names.clone() };
-            named.extend(names.iter().map(|n| (n.to_ascii_lowercase(), key.clone())));
+            by_name.extend(names.iter().map(|n| (n.to_ascii_lowercase(), key.clone())));
         }
-        Ok(Self { default: Arc::new(certified(&options.default, provider)?), named })
+        Ok(Self { default: Arc::new(load_certified_key(&options.default, provider)?), by_name })
     }
 
     fn find(&self, name: Option<&str>) -> &Arc<CertifiedKey> {
         let Some(name) = name else { return &self.default };
         let parent = name.split_once('.').map(|(_, parent)| parent);
-        self.named
+        self.by_name
             .iter()
             .find(|(pattern, _)| match pattern.strip_prefix("*.") {
                 Some(rest) => parent == Some(rest),
@@ -309,21 +320,24 @@ impl Resolver {
     }
 }
 
-impl ResolvesServerCert for Resolver {
+impl ResolvesServerCert for SniResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.find(hello.server_name()).clone())
     }
 }
 
-fn certified(pair: &PemPair, provider: &Arc<CryptoProvider>) -> Result<CertifiedKey, Error> {
-    let chain = certificates("TLS certificate", &pair.chain)?;
-    let key = PrivateKeyDer::from_pem_slice(&pair.key)
+fn load_certified_key(
+    cert_and_key: &CertAndKey,
+    provider: &Arc<CryptoProvider>,
+) -> Result<CertifiedKey, Error> {
+    let chain = parse_certificates("TLS certificate", &cert_and_key.chain)?;
+    let key = PrivateKeyDer::from_pem_slice(&cert_and_key.key)
         .map_err(|e| Error::Pem { what: "TLS private key", why: e.to_string() })?;
     CertifiedKey::from_der(chain, key, provider).map_err(|e| Error::Certificate(e.to_string()))
 }
 
-/// The DNS names of a certificate, or its common name when it has none (as kube-apiserver does
-/// for `--tls-sni-cert-key` without patterns).
+/// Returns a certificate's DNS names, or its common name if it has none. kube-apiserver does the
+/// same for `--tls-sni-cert-key` without patterns.
 fn certificate_names(key: &CertifiedKey) -> Vec<String> {
     use x509_parser::extensions::GeneralName;
     let Some(leaf) = key.cert.first() else { return Vec::new() };

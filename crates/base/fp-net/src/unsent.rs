@@ -1,7 +1,7 @@
-//! Tracks the parts of HTTP/2 responses that clients have not read yet.
+//! Detects HTTP/2 clients that have stopped reading their responses.
 //!
-//! If a client never opens its window, hyper keeps the response, and the memory that it holds,
-//! until the connection ends.
+//! If a client never opens its window, hyper holds on to the response and its memory until the
+//! connection closes.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,79 +15,81 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::limits;
 
-/// The parts that one connection's client has not taken yet.
+/// Tracks the response chunks on one connection that have not been sent yet.
 #[derive(Default)]
-pub(crate) struct Unsent(Mutex<Parts>);
+pub(crate) struct UnsentTracker(Mutex<PendingChunks>);
 
 #[derive(Default)]
-struct Parts {
-    n_begun: u64,
-    /// Since when each has been waiting, the oldest first.
-    since: BTreeMap<u64, Instant>,
+struct PendingChunks {
+    last_id: u64,
+    /// When each chunk was queued, keyed by id and therefore oldest first.
+    queued_at: BTreeMap<u64, Instant>,
 }
 
-impl Unsent {
-    fn begin(self: &Arc<Self>) -> Arc<Part> {
-        let mut parts = self.0.lock();
-        parts.n_begun += 1;
-        let number = parts.n_begun;
-        parts.since.insert(number, Instant::now());
-        Arc::new(Part { unsent: self.clone(), number })
+impl UnsentTracker {
+    fn register_chunk(self: &Arc<Self>) -> Arc<ChunkGuard> {
+        let mut chunks = self.0.lock();
+        chunks.last_id += 1;
+        let id = chunks.last_id;
+        chunks.queued_at.insert(id, Instant::now());
+        Arc::new(ChunkGuard { unsent: self.clone(), id })
     }
 
-    /// Returns once a part has been waiting for [`limits::IDLE_TIMEOUT`].
-    pub async fn too_long(&self) {
+    /// Returns once a chunk has been waiting for [`limits::IDLE_TIMEOUT`].
+    pub async fn wait_for_stall(&self) {
         loop {
-            let oldest = self.0.lock().since.values().next().copied();
-            let due = oldest.unwrap_or_else(Instant::now) + limits::IDLE_TIMEOUT;
-            if due <= Instant::now() {
+            let oldest = self.0.lock().queued_at.values().next().copied();
+            let deadline = oldest.unwrap_or_else(Instant::now) + limits::IDLE_TIMEOUT;
+            if deadline <= Instant::now() {
                 return;
             }
-            sleep_until(due).await;
+            sleep_until(deadline).await;
         }
     }
 
-    pub fn follow<B>(self: &Arc<Self>, body: B) -> Followed<B> {
-        // hyper asks for the first part when the client has room for it.
-        Followed { body, unsent: self.clone(), waiting: Some(self.begin()) }
+    pub fn track<B>(self: &Arc<Self>, body: B) -> TrackedBody<B> {
+        // Start the clock now, because hyper does not poll the first chunk until the client's
+        // window opens.
+        TrackedBody { body, unsent: self.clone(), waiting: Some(self.register_chunk()) }
     }
 }
 
-/// A part that waits, until its last owner drops it.
-struct Part {
-    unsent: Arc<Unsent>,
-    number: u64,
+/// Marks a chunk as unsent until it is dropped.
+struct ChunkGuard {
+    unsent: Arc<UnsentTracker>,
+    id: u64,
 }
 
-impl Drop for Part {
+impl Drop for ChunkGuard {
     fn drop(&mut self) {
-        self.unsent.0.lock().since.remove(&self.number);
+        self.unsent.0.lock().queued_at.remove(&self.id);
     }
 }
 
-/// The bytes of a part, which hyper drops once they have been sent.
-struct Sending {
+/// The bytes of a chunk. hyper drops them once they have been sent.
+struct TrackedBytes {
     bytes: Bytes,
-    _part: Arc<Part>,
+    _guard: Arc<ChunkGuard>,
 }
 
-impl AsRef<[u8]> for Sending {
+impl AsRef<[u8]> for TrackedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
 pin_project_lite::pin_project! {
-    /// A body whose parts are followed. `waiting` is the latest one until hyper asks for the next.
-    pub(crate) struct Followed<B> {
+    /// A body whose chunks are tracked. `waiting` holds the latest chunk until hyper polls for the
+    /// next.
+    pub(crate) struct TrackedBody<B> {
         #[pin]
         body: B,
-        unsent: Arc<Unsent>,
-        waiting: Option<Arc<Part>>,
+        unsent: Arc<UnsentTracker>,
+        waiting: Option<Arc<ChunkGuard>>,
     }
 }
 
-impl<B: Body<Data = Bytes>> Body for Followed<B> {
+impl<B: Body<Data = Bytes>> Body for TrackedBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 
@@ -98,10 +100,10 @@ impl<B: Body<Data = Bytes>> Body for Followed<B> {
         let this = self.project();
         *this.waiting = None;
         let Some(frame) = ready!(this.body.poll_frame(cx)) else { return Poll::Ready(None) };
-        let part = this.unsent.begin();
-        *this.waiting = Some(part.clone());
-        let follow = |bytes| Bytes::from_owner(Sending { bytes, _part: part });
-        Poll::Ready(Some(frame.map(|frame| frame.map_data(follow))))
+        let guard = this.unsent.register_chunk();
+        *this.waiting = Some(guard.clone());
+        let track = |bytes| Bytes::from_owner(TrackedBytes { bytes, _guard: guard });
+        Poll::Ready(Some(frame.map(|frame| frame.map_data(track))))
     }
 
     fn is_end_stream(&self) -> bool {

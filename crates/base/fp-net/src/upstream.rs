@@ -17,7 +17,7 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use crate::Error;
 use crate::dial::connect::Connector;
 use crate::dial::{root_cause, roots};
-use crate::tls::PemPair;
+use crate::tls::CertAndKey;
 
 const IDLE_MAX: usize = 32;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,12 +30,12 @@ pub struct Upstream {
 
 enum Transport {
     Tls(Client<Connector, Full<Bytes>>),
-    Clear(Client<HttpConnector, Full<Bytes>>),
+    Plaintext(Client<HttpConnector, Full<Bytes>>),
 }
 
 impl Upstream {
-    /// An empty `ca_bundle` stands for the machine's authorities.
-    pub fn new(url: &str, ca_bundle: &[u8], identity: Option<&PemPair>) -> Result<Self, Error> {
+    /// Creates a client. An empty `ca_bundle` selects the system roots.
+    pub fn new(url: &str, ca_bundle: &[u8], identity: Option<&CertAndKey>) -> Result<Self, Error> {
         let parsed: Uri = url.parse().map_err(|_| Error::Url(url.into()))?;
         let mut client = Client::builder(TokioExecutor::new());
         client
@@ -47,7 +47,7 @@ impl Upstream {
             Some("http") => {
                 let mut connector = HttpConnector::new();
                 connector.set_nodelay(true);
-                Transport::Clear(client.build(connector))
+                Transport::Plaintext(client.build(connector))
             }
             Some("https") => {
                 let mut tls =
@@ -76,7 +76,7 @@ impl Upstream {
             Uri::from_parts(parts).map_err(|e| Error::Call { host: host(), why: e.to_string() })?;
         let response = match &self.transport {
             Transport::Tls(client) => client.request(request.map(Full::new)),
-            Transport::Clear(client) => client.request(request.map(Full::new)),
+            Transport::Plaintext(client) => client.request(request.map(Full::new)),
         };
         response.await.map_err(|e| Error::Call { host: host(), why: root_cause(&e) })
     }

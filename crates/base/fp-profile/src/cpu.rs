@@ -14,7 +14,7 @@ const UNSAFE_TO_UNWIND: [&str; 4] = ["libc", "libgcc", "ld-linux", "vdso"];
 pub enum Error {
     #[error("another CPU profile is being recorded")]
     Busy,
-    #[error("record a CPU profile: {0}")]
+    #[error("cannot record a CPU profile: {0}")]
     Failed(String),
 }
 

@@ -40,7 +40,7 @@ impl Builder {
     pub fn add(&mut self, stack: &[usize], values: [i64; 2]) {
         let ids: Vec<u64> = stack.iter().map(|&address| self.location(address)).collect();
         let names = ids.iter().map(|&id| self.profile.strings[id as usize].trim_start_matches('<'));
-        let n_own = match names.clone().position(|name| name.contains(SIGNAL_HANDLER)) {
+        let n_internal_frames = match names.clone().position(|name| name.contains(SIGNAL_HANDLER)) {
             Some(handler) => handler + 2,
             None => {
                 let entry =
@@ -50,18 +50,18 @@ impl Builder {
                     + names.skip(n_allocator).take_while(|name| name.starts_with("alloc::")).count()
             }
         };
-        let locations = ids.into_iter().skip(n_own).collect();
+        let locations = ids.into_iter().skip(n_internal_frames).collect();
         self.profile.samples.push(Sample { locations, values: values.into() });
     }
 
     pub fn encode(mut self, duration: Duration) -> Vec<u8> {
         backtrace::clear_symbol_cache();
-        let began = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(duration);
-        self.profile.time_nanos = began.as_nanos() as i64;
+        let started = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(duration);
+        self.profile.time_nanos = started.as_nanos() as i64;
         self.profile.duration_nanos = duration.as_nanos() as i64;
         let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
-        gzip.write_all(&self.profile.encode_to_vec()).expect("it writes to memory");
-        gzip.finish().expect("it writes to memory")
+        gzip.write_all(&self.profile.encode_to_vec()).expect("writing to a Vec cannot fail");
+        gzip.finish().expect("writing to a Vec cannot fail")
     }
 
     fn location(&mut self, address: usize) -> u64 {

@@ -1,5 +1,5 @@
-//! The heap profile: a wrapper around the allocator keeps the stacks of a sample of the live
-//! allocations, as Go's runtime does.
+//! The heap profile. Like Go's runtime, an allocator wrapper records stack traces for a sample of
+//! the live allocations.
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
@@ -19,17 +19,17 @@ const FILTER_BITS: u32 = 16;
 static ENABLED: AtomicBool = AtomicBool::new(false);
 /// The sampled allocations that are still live, by address. The standard mutex never allocates.
 static SAMPLES: Mutex<BTreeMap<usize, Sample>> = Mutex::new(BTreeMap::new());
-/// How many samples have each address hash, so that most frees need no lock.
+/// The number of samples per address hash. This lets most deallocations skip the lock.
 static FILTER: [AtomicU16; 1 << FILTER_BITS] = [const { AtomicU16::new(0) }; 1 << FILTER_BITS];
 
 thread_local! {
     static BYTES_UNTIL_SAMPLE: Cell<usize> = const { Cell::new(PERIOD_BYTES as usize) };
     /// Set while the profiler runs, because it allocates too.
-    static IS_INSIDE: Cell<bool> = const { Cell::new(false) };
+    static IN_PROFILER: Cell<bool> = const { Cell::new(false) };
 }
 
 /// An allocator whose allocations are sampled once [`enable`] has been called.
-pub struct Sampled<A>(pub A);
+pub struct SamplingAllocator<A>(pub A);
 
 #[derive(Clone)]
 struct Sample {
@@ -48,7 +48,7 @@ pub fn profile() -> Vec<u8> {
     let types = [("inuse_objects", "count"), ("inuse_space", "bytes")];
     let mut profile = Builder::new(types, PERIOD_BYTES as i64);
     for Sample { bytes, stack } in live {
-        // A sample stands for 1/p allocations, where p is its chance of being sampled.
+        // A sample represents 1/p allocations, where p is its probability of being sampled.
         let count = -1.0 / (-(bytes as f64) / PERIOD_BYTES).exp_m1();
         profile.add(&stack, [count as i64, (count * bytes as f64) as i64]);
     }
@@ -58,32 +58,32 @@ pub fn profile() -> Vec<u8> {
 // SAFETY: every method passes its arguments to the inner allocator unchanged and returns its result.
 // The bookkeeping only uses addresses as numbers.
 #[expect(unsafe_code, reason = "GlobalAlloc is an unsafe trait")]
-unsafe impl<A: GlobalAlloc> GlobalAlloc for Sampled<A> {
+unsafe impl<A: GlobalAlloc> GlobalAlloc for SamplingAllocator<A> {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        allocated(unsafe { self.0.alloc(layout) }, layout.size())
+        on_alloc(unsafe { self.0.alloc(layout) }, layout.size())
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        allocated(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
+        on_alloc(unsafe { self.0.alloc_zeroed(layout) }, layout.size())
     }
 
     #[inline]
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        freeing(pointer);
+        on_free(pointer);
         unsafe { self.0.dealloc(pointer, layout) }
     }
 
     #[inline]
     unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
-        freeing(pointer);
-        allocated(unsafe { self.0.realloc(pointer, layout, bytes) }, bytes)
+        on_free(pointer);
+        on_alloc(unsafe { self.0.realloc(pointer, layout, bytes) }, bytes)
     }
 }
 
 #[inline]
-fn allocated(pointer: *mut u8, bytes: usize) -> *mut u8 {
+fn on_alloc(pointer: *mut u8, bytes: usize) -> *mut u8 {
     if ENABLED.load(Relaxed) {
         count(pointer.addr(), bytes);
     }
@@ -91,7 +91,7 @@ fn allocated(pointer: *mut u8, bytes: usize) -> *mut u8 {
 }
 
 #[inline]
-fn freeing(pointer: *mut u8) {
+fn on_free(pointer: *mut u8) {
     if ENABLED.load(Relaxed) {
         forget(pointer.addr());
     }
@@ -103,7 +103,7 @@ fn count(address: usize, bytes: usize) {
     if let Some(left) = BYTES_UNTIL_SAMPLE.get().checked_sub(bytes) {
         return BYTES_UNTIL_SAMPLE.set(left);
     }
-    if address == 0 || IS_INSIDE.replace(true) {
+    if address == 0 || IN_PROFILER.replace(true) {
         return;
     }
     BYTES_UNTIL_SAMPLE.set((-fastrand::f64().max(f64::EPSILON).ln() * PERIOD_BYTES) as usize);
@@ -113,7 +113,7 @@ fn count(address: usize, bytes: usize) {
         stack.push(frame.ip().addr());
         stack.len() < FRAMES_MAX
     });
-    IS_INSIDE.set(false);
+    IN_PROFILER.set(false);
     with_samples(|samples| {
         if samples.insert(address, Sample { bytes, stack }).is_none() {
             filter(address).fetch_add(1, Relaxed);
@@ -138,8 +138,8 @@ fn filter(address: usize) -> &'static AtomicU16 {
 }
 
 fn with_samples(change: impl FnOnce(&mut BTreeMap<usize, Sample>)) {
-    if !IS_INSIDE.replace(true) {
+    if !IN_PROFILER.replace(true) {
         change(&mut SAMPLES.lock().unwrap_or_else(PoisonError::into_inner));
-        IS_INSIDE.set(false);
+        IN_PROFILER.set(false);
     }
 }

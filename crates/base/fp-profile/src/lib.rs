@@ -1,6 +1,6 @@
 //! CPU and heap profiles that `go tool pprof` can read.
 //!
-//! Deliberately absent: HTTP, authorization.
+//! Serving them over HTTP and authorizing access is up to the caller.
 
 pub mod cpu;
 mod format;

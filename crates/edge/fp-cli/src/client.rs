@@ -1,8 +1,8 @@
-//! The few requests that the plugins make, and the server's answers as client-go words them.
+//! A minimal API client for the plugins. Its error messages match client-go's.
 //!
-//! Invariant: an answer other than success becomes [`Error::Status`] with the server's own message,
-//! if it sent one.
-//! Deliberately absent: retries, watches, any kind of object; callers say which fields they read.
+//! Every unsuccessful response becomes an [`Error::Status`], with the server's message if it sent
+//! one. The client does not retry or watch. Callers define their own types for the fields they
+//! need.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -25,22 +25,22 @@ use ureq::{Agent, Body};
 
 use crate::connect::{ClientPem, Connection, Trust};
 
-/// No answer that the plugins read is near this; a list of workspaces is the largest.
+/// The maximum size of a response body. Even a long list of workspaces is far smaller.
 const BODY_BYTES_MAX: u64 = 256 << 20;
-/// Addresses to try of one host name.
+/// The maximum number of addresses to try for a host name.
 const ADDRESSES_MAX: usize = 16;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Why a request has no good answer.
+/// A failed request.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{message}")]
     Status { code: StatusCode, reason: String, message: String },
     #[error("{verb} {url:?}: {reason}")]
     Transport { verb: &'static str, url: String, reason: String },
-    #[error("{verb} {url:?}: unreadable answer: {source}")]
-    Answer { verb: &'static str, url: String, source: serde_json::Error },
+    #[error("{verb} {url:?}: cannot decode the response: {source}")]
+    Decode { verb: &'static str, url: String, source: serde_json::Error },
     #[error("server URL {0:?} is not valid")]
     Server(String),
     #[error("unable to load {what}: {reason}")]
@@ -61,18 +61,19 @@ impl Error {
     }
 }
 
-/// A resource as URLs name it: group, version, plural.
+/// The group, version and plural name of a resource.
 #[derive(Clone, Copy, Debug)]
 pub struct Resource(pub &'static str, pub &'static str, pub &'static str);
 
-/// A client of one server, for all its workspaces.
+/// A client for all workspaces of one server.
 pub struct Client {
     agent: Agent,
-    /// Scheme, host and port to put in URLs; with a TLS server name that name is the host.
+    /// The scheme, host and port for request URLs. If a TLS server name is set, it replaces the
+    /// host.
     origin: String,
     host_header: Option<String>,
-    /// Scheme, host and port of the kubeconfig, for error texts.
-    shown_origin: String,
+    /// The scheme, host and port from the kubeconfig, for error messages.
+    display_origin: String,
     headers: Vec<(String, String)>,
 }
 
@@ -95,7 +96,7 @@ impl Client {
             config = config.proxy(None);
         }
         if scheme == "https" {
-            config = config.tls_config(tls(connection)?);
+            config = config.tls_config(tls_config(connection)?);
         }
         let (host, host_header) = match &connection.tls_server_name {
             Some(name) => (name.as_str(), Some(authority.as_str().to_owned())),
@@ -107,12 +108,12 @@ impl Client {
             agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver),
             origin: format!("{scheme}://{host}:{port}"),
             host_header,
-            shown_origin: format!("{scheme}://{}:{port}", authority.host()),
+            display_origin: format!("{scheme}://{}:{port}", authority.host()),
             headers: connection.headers.clone(),
         })
     }
 
-    /// Reads an object, or with an empty name the list.
+    /// Gets an object, or lists the resource if `name` is empty.
     pub fn get<T: DeserializeOwned>(
         &self,
         cluster: &ClusterPath,
@@ -133,8 +134,8 @@ impl Client {
         self.request("Post", &path, Some(object.to_string()), Some((resource, "")))
     }
 
-    /// How many API groups a workspace serves at `path`. Errors are worded by status code alone, as
-    /// client-go's discovery does.
+    /// Returns the number of API groups or versions that a workspace serves at `path`. As in
+    /// client-go's discovery, error messages are based on the status code.
     pub fn discover(&self, cluster: &ClusterPath, path: &str) -> Result<usize, Error> {
         #[derive(Deserialize)]
         struct Groups {
@@ -152,12 +153,12 @@ impl Client {
         verb: &'static str,
         path: &str,
         body: Option<String>,
-        asked: Option<(Resource, &str)>,
+        requested: Option<(Resource, &str)>,
     ) -> Result<T, Error> {
-        let shown_url = || format!("{}{path}", self.shown_origin);
+        let display_url = || format!("{}{path}", self.display_origin);
         let transport = |error| Error::Transport {
             verb,
-            url: shown_url(),
+            url: display_url(),
             reason: self.transport_reason(&error),
         };
         let mut response = self.send(&format!("{}{path}", self.origin), body).map_err(transport)?;
@@ -165,13 +166,13 @@ impl Client {
         let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
         let body = body.map_err(transport)?;
         if code.is_success() {
-            return serde_json::from_slice(&body).map_err(|source| Error::Answer {
+            return serde_json::from_slice(&body).map_err(|source| Error::Decode {
                 verb,
-                url: shown_url(),
+                url: display_url(),
                 source,
             });
         }
-        Err(status_error(verb, code, &body, asked))
+        Err(status_error(verb, code, &body, requested))
     }
 
     fn send(&self, url: &str, body: Option<String>) -> Result<Response<Body>, ureq::Error> {
@@ -193,7 +194,7 @@ impl Client {
     fn transport_reason(&self, error: &ureq::Error) -> String {
         match error {
             ureq::Error::Io(io) if io.kind() == io::ErrorKind::ConnectionRefused => {
-                let address = self.shown_origin.split_once("://").map_or("", |(_, rest)| rest);
+                let address = self.display_origin.split_once("://").map_or("", |(_, rest)| rest);
                 format!("dial tcp {address}: connect: connection refused")
             }
             ureq::Error::Io(io) => io.to_string(),
@@ -216,14 +217,14 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// The error of an unsuccessful answer: the server's Status if it sent one and an object was asked
-/// for, else the text that client-go has for the code (apimachinery `api/errors`,
-/// `NewGenericServerResponse`).
+/// Converts an unsuccessful response into an error. For a resource request, this uses the server's
+/// Status if there is one. Otherwise it uses client-go's message for the status code (apimachinery
+/// `api/errors`, `NewGenericServerResponse`).
 fn status_error(
     verb: &str,
     code: StatusCode,
     body: &[u8],
-    asked: Option<(Resource, &str)>,
+    requested: Option<(Resource, &str)>,
 ) -> Error {
     #[derive(Default, Deserialize)]
     #[serde(default)]
@@ -233,23 +234,23 @@ fn status_error(
         reason: String,
     }
     let status: Status = serde_json::from_slice(body).unwrap_or_default();
-    if asked.is_some() && status.kind == "Status" && !status.message.is_empty() {
+    if requested.is_some() && status.kind == "Status" && !status.message.is_empty() {
         return Error::Status { code, reason: status.reason, message: status.message };
     }
-    let said = String::from_utf8_lossy(body);
-    let said = if said.trim().is_empty() { "unknown" } else { said.trim() };
+    let body_text = String::from_utf8_lossy(body);
+    let body_text = if body_text.trim().is_empty() { "unknown" } else { body_text.trim() };
     let mut message = match code.as_u16() {
-        403 => said.to_owned(),
-        code => fp_object::status::generic_message(code, said),
+        403 => body_text.to_owned(),
+        code => fp_object::status::generic_message(code, body_text),
     };
-    if let Some((Resource(group, _, plural), name)) = asked {
+    if let Some((Resource(group, _, plural), name)) = requested {
         let space = if name.is_empty() { "" } else { " " };
         message.push_str(&format!(" ({} {plural}.{group}{space}{name})", verb.to_lowercase()));
     }
     Error::Status { code, reason: status.reason, message }
 }
 
-/// Finds the server by the host of the kubeconfig, whichever name its certificate must bear.
+/// Always resolves the host from the kubeconfig, even if the URL contains the TLS server name.
 #[derive(Debug)]
 struct HostResolver {
     host: String,
@@ -274,12 +275,14 @@ impl Resolver for HostResolver {
     }
 }
 
-fn tls(connection: &Connection) -> Result<TlsConfig, Error> {
+fn tls_config(connection: &Connection) -> Result<TlsConfig, Error> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = TlsConfig::builder().unversioned_rustls_crypto_provider(provider.clone());
     let builder = match &connection.trust {
-        Trust::Anything => builder.disable_verification(true),
-        Trust::Authority(pem) => builder.root_certs(RootCerts::new_with_certs(&authorities(pem)?)),
+        Trust::Insecure => builder.disable_verification(true),
+        Trust::Authority(pem) => {
+            builder.root_certs(RootCerts::new_with_certs(&parse_ca_certs(pem)?))
+        }
         Trust::System => {
             let system = rustls_native_certs::load_native_certs().certs;
             let found: Vec<_> =
@@ -291,7 +294,7 @@ fn tls(connection: &Connection) -> Result<TlsConfig, Error> {
     Ok(builder.client_cert(client.map(|pem| client_cert(pem, &provider)).transpose()?).build())
 }
 
-fn authorities(pem: &[u8]) -> Result<Vec<Certificate<'static>>, Error> {
+fn parse_ca_certs(pem: &[u8]) -> Result<Vec<Certificate<'static>>, Error> {
     let certificates = CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let fail = |reason: String| Error::Credentials { what: "root certificates", reason };
     let certificates = certificates.map_err(|e| fail(e.to_string()))?;
@@ -306,7 +309,7 @@ fn client_cert(pem: &ClientPem, provider: &CryptoProvider) -> Result<ClientCert,
     let certificates = CertificateDer::pem_slice_iter(&pem.chain).collect::<Result<Vec<_>, _>>();
     let certificates = certificates.map_err(|e| fail(e.to_string()))?;
     let key_der = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|e| fail(e.to_string()))?;
-    // ureq takes the pair on trust and would panic on one that does not fit.
+    // Check that the key matches the certificate, because ureq panics if it doesn't.
     CertifiedKey::from_der(certificates.clone(), key_der, provider)
         .map_err(|e| fail(e.to_string()))?;
     let key = PrivateKey::from_pem(&pem.key).map_err(|e| fail(e.to_string()))?;
@@ -322,10 +325,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_worded_as_by_client_go() {
+    fn error_messages_match_client_go() {
         let workspaces = Resource("tenancy.kcp.io", "v1alpha1", "workspaces");
         let status = r#"{"kind":"Status","status":"Failure","message":"workspaces.tenancy.kcp.io \"a\" already exists","reason":"AlreadyExists","code":409}"#;
-        for (code, body, asked, expected) in [
+        for (code, body, requested, expected) in [
             (409, status, Some((workspaces, "")), "workspaces.tenancy.kcp.io \"a\" already exists"),
             (404, "404 page not found", None, "the server could not find the requested resource"),
             (
@@ -356,7 +359,7 @@ mod tests {
             ),
         ] {
             let code = StatusCode::from_u16(code).expect("a status code");
-            assert_eq!(status_error("Get", code, body.as_bytes(), asked).to_string(), expected);
+            assert_eq!(status_error("Get", code, body.as_bytes(), requested).to_string(), expected);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! From kubeconfig entries and flags to one connection: which server, trusted how, as whom.
+//! Resolves the server address, TLS settings and credentials from the kubeconfig and flags.
 //!
-//! Invariant: what this version cannot do (exec and auth-provider plugins, proxies) is refused by
-//! name here, before any request, never ignored.
-//! Source of the rules: client-go `tools/clientcmd` (`client_config.go`, `validation.go`).
+//! Unsupported settings (exec and auth-provider plugins, proxies) are never ignored. They cause an
+//! error before any request is sent. The rules follow client-go's `tools/clientcmd`
+//! (`client_config.go`, `validation.go`).
 
 use std::fs;
 use std::io;
@@ -13,18 +13,18 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
 use crate::flags::Flags;
-use crate::kubeconfig::{Entry, Kubeconfig, Section};
+use crate::kubeconfig::{ConfigEntry, Kubeconfig, Section};
 
 /// Everything needed to talk to a server.
 #[derive(Debug)]
 pub struct Connection {
-    /// The server URL of the kubeconfig, with its scheme.
+    /// The server URL from the kubeconfig, including the scheme.
     pub server: String,
     pub trust: Trust,
-    /// Name in the server's certificate, if not the host of `server`.
+    /// The name to expect in the server's certificate, if it differs from the host of `server`.
     pub tls_server_name: Option<String>,
     pub client_certificate: Option<ClientPem>,
-    /// Headers that say who asks: Authorization and Impersonate-*.
+    /// The `Authorization` and `Impersonate-*` headers.
     pub headers: Vec<(String, String)>,
 }
 
@@ -38,24 +38,24 @@ pub struct ClientPem {
 /// How the server's certificate is checked.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// Against the authorities of the machine.
+    /// Verify it against the system's CAs.
     System,
-    /// Against these authorities (PEM).
+    /// Verify it against these PEM-encoded CAs.
     Authority(Vec<u8>),
-    /// Not at all.
-    Anything,
+    /// Skip verification.
+    Insecure,
 }
 
-/// Why there is no connection to be had from the kubeconfig.
+/// An invalid or unsupported connection setting.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{kind} {name:?} does not exist")]
     NoEntry { kind: &'static str, name: String },
-    #[error("invalid configuration: {}", one_or_list(.0))]
+    #[error("invalid configuration: {}", format_errors(.0))]
     Invalid(Vec<String>),
     #[error("{what} is not available in this version")]
     Unavailable { what: String },
-    #[error("open {}: {}", .path.display(), reason(.source))]
+    #[error("open {}: {}", .path.display(), go_error_text(.source))]
     Open { path: PathBuf, source: io::Error },
     #[error("illegal base64 data in {field}")]
     Base64 { field: String },
@@ -63,15 +63,15 @@ pub enum Error {
     InsecureWithAuthority,
 }
 
-fn one_or_list(errors: &[String]) -> String {
+fn format_errors(errors: &[String]) -> String {
     match errors {
         [one] => one.clone(),
         many => format!("[{}]", many.join(", ")),
     }
 }
 
-/// The usual reasons in the words of Go, which scripts know.
-fn reason(error: &io::Error) -> String {
+/// Formats common I/O errors the way Go does, because scripts may match on the text.
+fn go_error_text(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::NotFound => "no such file or directory".to_owned(),
         io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
@@ -79,10 +79,10 @@ fn reason(error: &io::Error) -> String {
     }
 }
 
-const EMPTY: &str =
+const NO_CONFIG_MESSAGE: &str =
     "no configuration has been provided, try setting KUBERNETES_MASTER environment variable";
 
-/// Resolves the connection of a call.
+/// Combines the kubeconfig and flags into connection settings.
 pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> {
     let context_name =
         flags.text("context").map_or_else(|| config.current_context(), str::to_owned);
@@ -100,8 +100,8 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
     }
     let cluster_name = context.as_ref().map(|c| c.text("cluster")).unwrap_or_default();
     let cluster = config.entry(Section::Clusters, &cluster_name);
-    let user = user.unwrap_or_else(no_entry);
-    let cluster = cluster.unwrap_or_else(no_entry);
+    let user = user.unwrap_or_else(empty_entry);
+    let cluster = cluster.unwrap_or_else(empty_entry);
 
     let server = flags.text("server").map_or_else(|| cluster.text("server"), str::to_owned);
     let mut problems = Vec::new();
@@ -110,9 +110,9 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
     }
     check_user(&user_name, &user, flags, &mut problems);
     if server.is_empty() {
-        let alone = problems.is_empty();
+        let is_only_problem = problems.is_empty();
         problems.push(match cluster.fields.is_empty() {
-            true if alone => EMPTY.to_owned(),
+            true if is_only_problem => NO_CONFIG_MESSAGE.to_owned(),
             true => "cluster has no server defined".to_owned(),
             false => format!("no server found for cluster {cluster_name:?}"),
         });
@@ -121,7 +121,7 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
         return Err(Error::Invalid(problems));
     }
     if let Some(url) =
-        flags.text("proxy-url").map(str::to_owned).or_else(|| set_text(&cluster, "proxy-url"))
+        flags.text("proxy-url").map(str::to_owned).or_else(|| non_empty_text(&cluster, "proxy-url"))
     {
         return Err(Error::Unavailable { what: format!("proxy-url ({url})") });
     }
@@ -129,11 +129,11 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
     let tls_server_name = match (flags.text("tls-server-name"), flags.text("server")) {
         (Some(name), _) => Some(name.to_owned()),
         (None, Some(_)) => None,
-        (None, None) => set_text(&cluster, "tls-server-name"),
+        (None, None) => non_empty_text(&cluster, "tls-server-name"),
     };
     let client_certificate = client_certificate(&user_name, &user)?;
     let server = with_scheme(&server, trust != Trust::System || client_certificate.is_some());
-    // Credentials are for encrypted connections only, as in client-go.
+    // Like client-go, only send credentials over TLS.
     let headers = if server.starts_with("https://") {
         identity_headers(&user_name, &user, flags)?
     } else {
@@ -142,15 +142,15 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
     Ok(Connection { server, trust, tls_server_name, client_certificate, headers })
 }
 
-fn no_entry() -> Entry {
-    Entry { fields: Map::new(), origin: PathBuf::new() }
+fn empty_entry() -> ConfigEntry {
+    ConfigEntry { fields: Map::new(), origin: PathBuf::new() }
 }
 
-fn set_text(entry: &Entry, field: &str) -> Option<String> {
+fn non_empty_text(entry: &ConfigEntry, field: &str) -> Option<String> {
     Some(entry.text(field)).filter(|t| !t.is_empty())
 }
 
-/// A server without a scheme is reached by https if anything about TLS is configured, else by http.
+/// Adds a scheme if `server` has none: https if any TLS option is set, otherwise http.
 fn with_scheme(server: &str, tls: bool) -> String {
     match server.contains("://") {
         true => server.to_owned(),
@@ -159,17 +159,17 @@ fn with_scheme(server: &str, tls: bool) -> String {
     }
 }
 
-fn check_user(name: &str, user: &Entry, flags: &Flags, problems: &mut Vec<String>) {
-    let token = flags.text("token").is_some() || set_text(user, "token").is_some();
+fn check_user(name: &str, user: &ConfigEntry, flags: &Flags, problems: &mut Vec<String>) {
+    let token = flags.text("token").is_some() || non_empty_text(user, "token").is_some();
     let basic = ["username", "password"]
         .iter()
-        .any(|f| flags.text(f).is_some() || set_text(user, f).is_some());
+        .any(|f| flags.text(f).is_some() || non_empty_text(user, f).is_some());
     if token && basic {
         problems.push(format!(
             "more than one authentication method found for {name}; found [token basicAuth], only one is allowed"
         ));
     }
-    let has = |field: &str| set_text(user, field).is_some();
+    let has = |field: &str| non_empty_text(user, field).is_some();
     let extra = ["as-groups", "as-user-extra"]
         .iter()
         .any(|f| user.fields.get(*f).is_some_and(|v| !v.is_null()));
@@ -188,57 +188,62 @@ fn check_user(name: &str, user: &Entry, flags: &Flags, problems: &mut Vec<String
     }
 }
 
-fn trust(cluster_name: &str, cluster: &Entry, flags: &Flags) -> Result<Trust, Error> {
-    if flags.on("insecure-skip-tls-verify") || flags.text("certificate-authority").is_some() {
-        return match (flags.on("insecure-skip-tls-verify"), flags.text("certificate-authority")) {
+fn trust(cluster_name: &str, cluster: &ConfigEntry, flags: &Flags) -> Result<Trust, Error> {
+    if flags.is_enabled("insecure-skip-tls-verify") || flags.text("certificate-authority").is_some()
+    {
+        return match (
+            flags.is_enabled("insecure-skip-tls-verify"),
+            flags.text("certificate-authority"),
+        ) {
             (true, Some(_)) => Err(Error::InsecureWithAuthority),
-            (false, Some(file)) => Ok(Trust::Authority(open_for(
+            (false, Some(file)) => Ok(Trust::Authority(read_credential_file(
                 "certificate-authority",
                 cluster_name,
                 Path::new(file),
             )?)),
-            (_, None) => Ok(Trust::Anything),
+            (_, None) => Ok(Trust::Insecure),
         };
     }
     let authority = data_or_file(cluster_name, cluster, "certificate-authority")?;
-    match (cluster.on("insecure-skip-tls-verify"), authority) {
+    match (cluster.is_enabled("insecure-skip-tls-verify"), authority) {
         (true, Some(_)) => Err(Error::InsecureWithAuthority),
-        (true, None) => Ok(Trust::Anything),
+        (true, None) => Ok(Trust::Insecure),
         (false, Some(pem)) => Ok(Trust::Authority(pem)),
         (false, None) => Ok(Trust::System),
     }
 }
 
-fn client_certificate(user_name: &str, user: &Entry) -> Result<Option<ClientPem>, Error> {
+fn client_certificate(user_name: &str, user: &ConfigEntry) -> Result<Option<ClientPem>, Error> {
     let chain = data_or_file(user_name, user, "client-certificate")?;
     let key = data_or_file(user_name, user, "client-key")?;
     Ok(chain.zip(key).map(|(chain, key)| ClientPem { chain, key }))
 }
 
-/// `<field>-data` in base64 wins over the file of `<field>`.
-fn data_or_file(name: &str, entry: &Entry, field: &str) -> Result<Option<Vec<u8>>, Error> {
+/// Returns the base64-decoded `<field>-data` if it is set. Otherwise reads the file that `<field>`
+/// points to.
+fn data_or_file(name: &str, entry: &ConfigEntry, field: &str) -> Result<Option<Vec<u8>>, Error> {
     let data_field = format!("{field}-data");
-    if let Some(data) = set_text(entry, &data_field) {
+    if let Some(data) = non_empty_text(entry, &data_field) {
         let packed: String = data.split_ascii_whitespace().collect();
         return STANDARD.decode(packed).map(Some).map_err(|_| Error::Base64 { field: data_field });
     }
     let what = if field == "client-certificate" { "client-cert" } else { field };
-    entry.path(field).map(|path| open_for(what, name, &path)).transpose()
+    entry.path(field).map(|path| read_credential_file(what, name, &path)).transpose()
 }
 
-fn open_for(what: &str, name: &str, path: &Path) -> Result<Vec<u8>, Error> {
+fn read_credential_file(what: &str, name: &str, path: &Path) -> Result<Vec<u8>, Error> {
     let invalid =
         |error| vec![format!("unable to read {what} {} for {name} due to {error}", path.display())];
-    open(path).map_err(|error| Error::Invalid(invalid(error)))
+    read_file(path).map_err(|error| Error::Invalid(invalid(error)))
 }
 
-fn open(path: &Path) -> Result<Vec<u8>, Error> {
+fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
     fs::read(path).map_err(|source| Error::Open { path: path.to_owned(), source })
 }
 
 fn identity_headers(
     name: &str,
-    user: &Entry,
+    user: &ConfigEntry,
     flags: &Flags,
 ) -> Result<Vec<(String, String)>, Error> {
     if let Some(exec) = user.fields.get("exec").filter(|e| !e.is_null()) {
@@ -254,29 +259,30 @@ fn identity_headers(
         });
     }
     let mut headers = Vec::new();
-    let choice =
-        |field: &str| flags.text(field).map(str::to_owned).or_else(|| set_text(user, field));
-    let token = match (choice("token"), user.path("tokenFile")) {
+    let flag_or_field =
+        |field: &str| flags.text(field).map(str::to_owned).or_else(|| non_empty_text(user, field));
+    let token = match (flag_or_field("token"), user.path("tokenFile")) {
         (Some(token), None) => Some(token),
-        // A file may be renewed, so it outweighs a token in the entry, but not one on the command
-        // line.
+        // The token file may be refreshed, so it takes precedence over the token in the entry.
+        // `--token` overrides both.
         (Some(token), Some(_)) if flags.text("token").is_some() => Some(token),
-        (_, Some(file)) => Some(String::from_utf8_lossy(&open(&file)?).trim().to_owned()),
+        (_, Some(file)) => Some(String::from_utf8_lossy(&read_file(&file)?).trim().to_owned()),
         (None, None) => None,
     };
     if let Some(token) = token {
         headers.push(("Authorization".to_owned(), format!("Bearer {token}")));
-    } else if choice("username").is_some() || choice("password").is_some() {
+    } else if flag_or_field("username").is_some() || flag_or_field("password").is_some() {
         let pair = format!(
             "{}:{}",
-            choice("username").unwrap_or_default(),
-            choice("password").unwrap_or_default()
+            flag_or_field("username").unwrap_or_default(),
+            flag_or_field("password").unwrap_or_default()
         );
         headers.push(("Authorization".to_owned(), format!("Basic {}", STANDARD.encode(pair))));
     }
-    if let Some(who) = set_text(user, "as") {
-        headers.push(("Impersonate-User".to_owned(), who));
-        let uid = choice("as-uid").into_iter().map(|uid| ("Impersonate-Uid".to_owned(), uid));
+    if let Some(impersonated) = non_empty_text(user, "as") {
+        headers.push(("Impersonate-User".to_owned(), impersonated));
+        let uid =
+            flag_or_field("as-uid").into_iter().map(|uid| ("Impersonate-Uid".to_owned(), uid));
         let groups =
             list(user.fields.get("as-groups")).map(|g| ("Impersonate-Group".to_owned(), g));
         headers.extend(uid.chain(groups));

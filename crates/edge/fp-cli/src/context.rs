@@ -1,4 +1,4 @@
-//! `kubectl ws create-context [name]`: gives the current workspace a kubeconfig context of its own.
+//! `kubectl ws create-context [name]`: creates a kubeconfig context for the current workspace.
 
 use anyhow::{Context as _, bail};
 
@@ -6,31 +6,31 @@ use crate::kubeconfig::{Edit, Kubeconfig, Section};
 use crate::path::WorkspaceUrl;
 use crate::streams::Streams;
 
-/// The context to create.
-pub struct Wanted<'a> {
-    /// Empty for the path of the current workspace.
+/// Options for the new context.
+pub struct Options<'a> {
+    /// The context name. If it is empty, the path of the current workspace is used.
     pub name: &'a str,
-    /// Replace a context that exists.
+    /// Replace the context if it already exists.
     pub overwrite: bool,
     /// Do not switch to the new context.
     pub keep_current: bool,
-    /// Server URL, if not that of the current context.
+    /// The server URL. Defaults to the current context's URL.
     pub server: Option<&'a str>,
 }
 
 /// Creates or replaces the context.
 pub fn run(
     config: &Kubeconfig,
-    wanted: &Wanted<'_>,
+    options: &Options<'_>,
     streams: &mut Streams<'_>,
 ) -> anyhow::Result<()> {
-    let (edit, message) = plan(config, wanted)?;
+    let (edit, message) = plan(config, options)?;
     config.commit(&edit)?;
     writeln!(streams.out, "{message}")?;
     Ok(())
 }
 
-fn plan(config: &Kubeconfig, wanted: &Wanted<'_>) -> anyhow::Result<(Edit, String)> {
+fn plan(config: &Kubeconfig, options: &Options<'_>) -> anyhow::Result<(Edit, String)> {
     let current_name = config.current_context();
     let context = config
         .entry(Section::Contexts, &current_name)
@@ -43,12 +43,12 @@ fn plan(config: &Kubeconfig, wanted: &Wanted<'_>) -> anyhow::Result<(Edit, Strin
     let url = WorkspaceUrl::parse(&server)
         .with_context(|| format!("current URL {server:?} does not point to a workspace"))?;
 
-    let name = if wanted.name.is_empty() { url.path().as_str() } else { wanted.name };
+    let name = if options.name.is_empty() { url.path().as_str() } else { options.name };
     let existed = config.entry(Section::Contexts, name).is_some();
-    if existed && !wanted.overwrite {
+    if existed && !options.overwrite {
         bail!("context {name:?} already exists in kubeconfig, use --overwrite to update it");
     }
-    let cluster = wanted
+    let cluster = options
         .server
         .filter(|s| !s.is_empty())
         .map_or(cluster.clone(), |s| cluster.with("server", s));
@@ -57,11 +57,11 @@ fn plan(config: &Kubeconfig, wanted: &Wanted<'_>) -> anyhow::Result<(Edit, Strin
             (Section::Clusters, name.to_owned(), cluster),
             (Section::Contexts, name.to_owned(), context.with("cluster", name)),
         ],
-        current_context: (!wanted.keep_current).then(|| name.to_owned()),
+        current_context: (!options.keep_current).then(|| name.to_owned()),
     };
     let verb = if existed { "Updated" } else { "Created" };
     let switched =
-        if wanted.keep_current || current_name == name { "" } else { " and switched to it" };
+        if options.keep_current || current_name == name { "" } else { " and switched to it" };
     Ok((edit, format!("{verb} context {name:?}{switched}.")))
 }
 
@@ -87,11 +87,11 @@ users: []
         server: Option<&str>,
         expected: Expect,
     ) {
-        let dir = tempfile::tempdir().expect("a folder");
+        let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("config");
         std::fs::write(&file, CONFIG).expect("a file");
         let config = Kubeconfig::load(file.to_str(), None, None).expect("a kubeconfig");
-        let shown = match plan(&config, &Wanted { name, overwrite, keep_current, server }) {
+        let output = match plan(&config, &Options { name, overwrite, keep_current, server }) {
             Err(error) => format!("Error: {error}\n"),
             Ok((edit, message)) => {
                 let lines = edit.entries.iter().map(|(section, name, entry)| {
@@ -107,11 +107,11 @@ users: []
                 )
             }
         };
-        expected.assert_eq(&shown);
+        expected.assert_eq(&output);
     }
 
     #[test]
-    fn contexts() {
+    fn creates_and_updates_contexts() {
         check(
             "",
             false,

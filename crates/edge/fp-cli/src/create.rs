@@ -13,24 +13,24 @@ use crate::streams::Streams;
 use crate::{context, enter, selector};
 
 const READY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// A workspace is ready within milliseconds as a rule, so the first looks are quick.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+/// A workspace is usually ready within milliseconds, so polling starts with a short interval.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// Creates the workspace `name` as the flags say.
+/// Creates the workspace `name`.
 pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyhow::Result<()> {
     let flags = session.flags;
     let selector = flags.text("location-selector").map(selector::parse).transpose();
     let selector = selector.map_err(|e| anyhow::anyhow!("invalid location selector: {e}"))?;
     let parent = session.current()?;
     let type_text = flags.text("type");
-    let ignore_existing = flags.on("ignore-existing");
+    let ignore_existing = flags.is_enabled("ignore-existing");
     ensure!(
         !ignore_existing || type_text.is_none_or(|t| t == "root" || t.starts_with("root:")),
         "--ignore-existing must not be used with non-absolute type path"
     );
-    let wanted_type = type_text.map(read_type);
-    let object = workspace_object(name, wanted_type.as_ref(), selector);
+    let requested_type = type_text.map(parse_type);
+    let object = workspace_object(name, requested_type.as_ref(), selector);
 
     let mut existed = false;
     let mut workspace: Workspace = match session.client.create(parent.path(), WORKSPACES, &object) {
@@ -38,18 +38,18 @@ pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyh
             existed = true;
             session::get_workspace(&session.client, parent.path(), name)?
         }
-        answer => answer?,
+        result => result?,
     };
-    if let (true, Some(wanted)) = (existed, &wanted_type) {
-        check_type(name, wanted, workspace.spec.kind.as_ref())?;
+    if let (true, Some(requested)) = (existed, &requested_type) {
+        check_type(name, requested, workspace.spec.kind.as_ref())?;
     }
-    let title = format!("Workspace {name:?} (type {})", workspace.type_shown());
-    let done = if existed { "already exists." } else { "created." };
+    let title = format!("Workspace {name:?} (type {})", workspace.type_name());
+    let outcome = if existed { "already exists." } else { "created." };
     let ready = workspace.is_ready();
     if existed || !ready {
         writeln!(
             streams.out,
-            "{title} {done}{}",
+            "{title} {outcome}{}",
             if ready { "" } else { " Waiting for it to be ready..." }
         )?;
         streams.out.flush()?;
@@ -60,23 +60,23 @@ pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyh
     writeln!(streams.out, "{title} is ready to use.")?;
 
     if let Some(context_name) = flags.text("create-context") {
-        let wanted = context::Wanted {
+        let options = context::Options {
             name: context_name,
             overwrite: ignore_existing,
-            keep_current: !flags.on("enter"),
+            keep_current: !flags.is_enabled("enter"),
             server: Some(&workspace.spec.url),
         };
-        context::run(&session.config, &wanted, streams)
+        context::run(&session.config, &options, streams)
             .map_err(|e| anyhow::anyhow!("failed to create context: {e}"))
-    } else if flags.on("enter") {
+    } else if flags.is_enabled("enter") {
         enter::run(session, &workspace.metadata.name, false, streams)
     } else {
         Ok(())
     }
 }
 
-/// `name` or `path:name`; type names are lower case.
-fn read_type(text: &str) -> TypeReference {
+/// Parses `name` or `path:name`, and lowercases the name.
+fn parse_type(text: &str) -> TypeReference {
     let (path, name) = text.rsplit_once(':').unwrap_or(("", text));
     TypeReference { path: path.to_owned(), name: name.to_lowercase() }
 }
@@ -97,17 +97,17 @@ fn workspace_object(name: &str, kind: Option<&TypeReference>, selector: Option<V
 
 fn check_type(
     name: &str,
-    wanted: &TypeReference,
+    requested: &TypeReference,
     existing: Option<&TypeReference>,
 ) -> anyhow::Result<()> {
     let existing = existing.cloned().unwrap_or_default();
-    let other =
-        (!existing.name.is_empty() && existing.name != wanted.name) || existing.path != wanted.path;
-    if other {
+    let differs = (!existing.name.is_empty() && existing.name != requested.name)
+        || existing.path != requested.path;
+    if differs {
         bail!(
             "workspace {name:?} cannot be created with type {}, it already exists with different type {}",
-            wanted.shown(),
-            existing.shown()
+            requested.qualified_name(),
+            existing.qualified_name()
         );
     }
     Ok(())
@@ -119,7 +119,7 @@ fn wait_until_ready(
     name: &str,
 ) -> anyhow::Result<Workspace> {
     let started = Instant::now();
-    let mut pause = FIRST_PAUSE;
+    let mut interval = POLL_INTERVAL_MIN;
     loop {
         let workspace =
             session::get_workspace(client, parent, name).context("waiting for the workspace")?;
@@ -133,8 +133,8 @@ fn wait_until_ready(
                 READY_WAIT_MAX.as_secs()
             );
         }
-        thread::sleep(pause);
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        thread::sleep(interval);
+        interval = (interval * 2).min(POLL_INTERVAL_MAX);
     }
 }
 
@@ -144,21 +144,21 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn object_sent() {
-        let kind = read_type("root:org:Team");
+    fn builds_workspace_object() {
+        let kind = parse_type("root:org:Team");
         let selector = selector::parse("region=eu").expect("a selector");
         expect![[r#"{"apiVersion":"tenancy.kcp.io/v1alpha1","kind":"Workspace","metadata":{"name":"a"},"spec":{"location":{"selector":{"matchLabels":{"region":"eu"}}},"type":{"name":"team","path":"root:org"}}}"#]]
             .assert_eq(&workspace_object("a", Some(&kind), Some(selector)).to_string());
         expect![[r#"{"apiVersion":"tenancy.kcp.io/v1alpha1","kind":"Workspace","metadata":{"name":"a"},"spec":{"type":{"name":"universal"}}}"#]]
-            .assert_eq(&workspace_object("a", Some(&read_type("Universal")), None).to_string());
+            .assert_eq(&workspace_object("a", Some(&parse_type("Universal")), None).to_string());
     }
 
     #[test]
-    fn existing_of_another_type() {
-        let existing = read_type("root:universal");
-        assert!(check_type("a", &read_type("root:universal"), Some(&existing)).is_ok());
+    fn rejects_existing_workspace_of_different_type() {
+        let existing = parse_type("root:universal");
+        assert!(check_type("a", &parse_type("root:universal"), Some(&existing)).is_ok());
         let error =
-            check_type("a", &read_type("root:team"), Some(&existing)).expect_err("types differ");
+            check_type("a", &parse_type("root:team"), Some(&existing)).expect_err("types differ");
         expect![[r#"workspace "a" cannot be created with type root:team, it already exists with different type root:universal"#]]
             .assert_eq(&error.to_string());
     }

@@ -1,9 +1,9 @@
-//! `kubectl ws [use] <path>`: checks that a workspace can be entered and points the kubeconfig to
-//! it.
+//! `kubectl ws [use] <path>`: checks that the user can access a workspace and points the kubeconfig
+//! at it.
 //!
-//! The kubeconfig's `workspace.kcp.io/current` context is where one is, `workspace.kcp.io/previous`
-//! where one was; what goes into them is decided by [`plan_switch`] and [`plan_swap`], which touch
-//! nothing.
+//! The contexts `workspace.kcp.io/current` and `workspace.kcp.io/previous` record the current and
+//! previous workspace. The pure functions [`plan_switch`] and [`plan_swap`] compute their new
+//! contents.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -13,8 +13,8 @@ use fp_base::ClusterPath;
 use serde::Deserialize;
 
 use crate::client::{Client, Resource};
-use crate::kubeconfig::{Edit, Entry, Kubeconfig, Section};
-use crate::path::{self, Destination, Resolved, WorkspaceUrl};
+use crate::kubeconfig::{ConfigEntry, Edit, Kubeconfig, Section};
+use crate::path::{self, Destination, ResolvedPath, WorkspaceUrl};
 use crate::session::{self, List, Session, TypeReference};
 use crate::streams::Streams;
 
@@ -28,19 +28,19 @@ const HOME_NOTE: &str = "Note: 'kubectl ws' now matches 'cd' semantics: go to ho
 
 const API_BINDINGS: Resource = Resource("apis.kcp.io", "v1alpha2", "apibindings");
 
-/// Enters the workspace of a typed path, empty for the home workspace.
+/// Enters the workspace at the path `input`, or the home workspace if `input` is empty.
 pub fn run(
     session: &Session<'_>,
-    typed: &str,
+    input: &str,
     short: bool,
     streams: &mut Streams<'_>,
 ) -> anyhow::Result<()> {
-    let wanted = path::interpret(typed, session::home_dir().as_deref());
-    if wanted.legacy_absolute && !short {
+    let parsed = path::interpret(input, session::home_dir().as_deref());
+    if parsed.legacy_absolute && !short {
         writeln!(streams.err, "{LEGACY_NOTE}")?;
     }
     let context = current_context(&session.config)?;
-    let name = match wanted.destination {
+    let name = match parsed.destination {
         Destination::Current => return print_current(streams.out, &session.server, short, None),
         Destination::Previous => {
             let (edit, server) = plan_swap(&session.config, &context)?;
@@ -50,7 +50,7 @@ pub fn run(
         }
         Destination::Root => {
             let url = session.current()?;
-            let root = url.at(path::root_of(url.path()));
+            let root = url.with_path(path::root_of(url.path()));
             return switch(session, &context, &root, None, short, streams);
         }
         Destination::Home(below) => format!(":{}{below}", home_path(&session.client)?),
@@ -59,14 +59,14 @@ pub fn run(
     let url = session.current()?;
     let resolved = path::resolve(&name, url.path())?;
     let kind = check_access(&session.client, &resolved)?;
-    switch(session, &context, &url.at(resolved.path), kind.as_ref(), short, streams)?;
-    if typed.is_empty() && !short {
+    switch(session, &context, &url.with_path(resolved.path), kind.as_ref(), short, streams)?;
+    if input.is_empty() && !short {
         writeln!(streams.err, "{HOME_NOTE}")?;
     }
     Ok(())
 }
 
-/// Prints where a server URL points to.
+/// Prints the workspace that a server URL points to.
 pub fn print_current(
     out: &mut dyn Write,
     server: &str,
@@ -78,21 +78,25 @@ pub fn print_current(
         (None, _) => writeln!(out, "Current workspace is the URL {server:?}.")?,
         (Some(url), _) if short => writeln!(out, "{}", url.path())?,
         (Some(url), None) => writeln!(out, "Current workspace is '{}'.", url.path())?,
-        (Some(url), Some(kind)) => {
-            writeln!(out, "Current workspace is '{}' (type {}).", url.path(), kind.shown())?
-        }
+        (Some(url), Some(kind)) => writeln!(
+            out,
+            "Current workspace is '{}' (type {}).",
+            url.path(),
+            kind.qualified_name()
+        )?,
     }
     Ok(())
 }
 
-fn current_context(config: &Kubeconfig) -> anyhow::Result<Entry> {
+fn current_context(config: &Kubeconfig) -> anyhow::Result<ConfigEntry> {
     let name = config.current_context();
     config
         .entry(Section::Contexts, &name)
         .with_context(|| format!("current {name:?} context not found"))
 }
 
-/// The path of the user's home workspace, which servers with home workspaces show as `~` in root.
+/// Returns the path of the user's home workspace. Servers that support home workspaces expose it as
+/// `~` in `root`.
 fn home_path(client: &Client) -> anyhow::Result<ClusterPath> {
     let root = ClusterPath::parse("root").expect("a valid path");
     match session::get_workspace(client, &root, "~") {
@@ -107,37 +111,40 @@ fn home_path(client: &Client) -> anyhow::Result<ClusterPath> {
     }
 }
 
-/// Checks that the user can enter the workspace, and returns its type if the parent can be read.
-/// Discovery decides, because a user without access to the parent may have access to the workspace.
-fn check_access(client: &Client, wanted: &Resolved) -> anyhow::Result<Option<TypeReference>> {
-    let denied = match client.discover(&wanted.path, "/apis") {
-        Ok(0) => client.discover(&wanted.path, "/api").unwrap_or(0) == 0,
+/// Checks that the user can enter the workspace, and returns its type if the parent is readable.
+/// Access is checked with a discovery request, because a user may have access to a workspace but
+/// not to its parent.
+fn check_access(client: &Client, resolved: &ResolvedPath) -> anyhow::Result<Option<TypeReference>> {
+    let denied = match client.discover(&resolved.path, "/apis") {
+        Ok(0) => client.discover(&resolved.path, "/api").unwrap_or(0) == 0,
         Ok(_) => false,
-        // Go kcp denies access to what does not exist.
+        // Go kcp returns 403 for a workspace that does not exist.
         Err(error) if error.is_forbidden() || error.is_not_found() => true,
         Err(error) => return Err(error.into()),
     };
     let mut kind = None;
     let mut not_found = false;
-    if wanted.path.as_str() == "root" {
+    if resolved.path.as_str() == "root" {
         kind = Some(TypeReference { path: String::new(), name: "root".to_owned() });
-    } else if let Some((parent, name)) = path::split(&wanted.path).filter(|_| !wanted.had_dots) {
-        // With dots in the path the Go plugin finds no type either, and scripts may compare.
+    } else if let Some((parent, name)) = path::split(&resolved.path).filter(|_| !resolved.had_dots)
+    {
+        // The Go plugin prints no type if the path contains dots. Match that, because scripts may
+        // compare the output.
         match session::get_workspace(client, &parent, name) {
             Ok(workspace) => kind = workspace.spec.kind,
             Err(error) => not_found = error.is_not_found(),
         }
     }
     match (denied, not_found) {
-        (true, true) => bail!("workspace {:?} not found", wanted.spelled),
-        (true, false) => bail!("access to workspace {:?} denied", wanted.spelled),
+        (true, true) => bail!("workspace {:?} not found", resolved.unnormalized),
+        (true, false) => bail!("access to workspace {:?} denied", resolved.unnormalized),
         (false, _) => Ok(kind),
     }
 }
 
 fn switch(
     session: &Session<'_>,
-    context: &Entry,
+    context: &ConfigEntry,
     to: &WorkspaceUrl,
     kind: Option<&TypeReference>,
     short: bool,
@@ -149,9 +156,9 @@ fn switch(
     print_current(streams.out, &server, short, kind)
 }
 
-/// The edit that points the current context to another server URL and keeps the old one as the
-/// previous context.
-fn plan_switch(config: &Kubeconfig, context: &Entry, server: &str) -> anyhow::Result<Edit> {
+/// Returns an edit that points the current context at `server` and saves the old context as the
+/// previous one.
+fn plan_switch(config: &Kubeconfig, context: &ConfigEntry, server: &str) -> anyhow::Result<Edit> {
     let old_cluster = cluster_of(config, context)?;
     let mut edit = Edit { current_context: Some(CURRENT.to_owned()), ..Edit::default() };
     let mut put = |section, name: &str, entry| edit.entries.push((section, name.to_owned(), entry));
@@ -166,9 +173,8 @@ fn plan_switch(config: &Kubeconfig, context: &Entry, server: &str) -> anyhow::Re
     Ok(edit)
 }
 
-/// The edit that exchanges the current and the previous context, and the server URL that is current
-/// then.
-fn plan_swap(config: &Kubeconfig, context: &Entry) -> anyhow::Result<(Edit, String)> {
+/// Returns an edit that swaps the current and previous contexts, along with the new server URL.
+fn plan_swap(config: &Kubeconfig, context: &ConfigEntry) -> anyhow::Result<(Edit, String)> {
     let previous = config
         .entry(Section::Contexts, PREVIOUS)
         .context("no previous workspace found in kubeconfig")?;
@@ -191,7 +197,7 @@ fn plan_swap(config: &Kubeconfig, context: &Entry) -> anyhow::Result<(Edit, Stri
     Ok((edit, server))
 }
 
-fn cluster_of(config: &Kubeconfig, context: &Entry) -> anyhow::Result<Entry> {
+fn cluster_of(config: &Kubeconfig, context: &ConfigEntry) -> anyhow::Result<ConfigEntry> {
     let name = context.text("cluster");
     config
         .entry(Section::Clusters, &name)
@@ -230,7 +236,7 @@ struct Claim {
 }
 
 impl Claim {
-    fn shown(&self) -> String {
+    fn display_name(&self) -> String {
         let Claim { group, resource, identity_hash, .. } = self;
         match (group.is_empty(), identity_hash.is_empty()) {
             (true, _) => resource.clone(),
@@ -240,8 +246,8 @@ impl Claim {
     }
 }
 
-/// Warns about permission claims that are neither accepted nor rejected. If they cannot be read,
-/// the workspace is entered all the same.
+/// Warns about permission claims that are neither accepted nor rejected. A failure to read them
+/// does not fail the command.
 fn report_claims(client: &Client, server: &str, streams: &mut Streams<'_>) -> anyhow::Result<()> {
     let Some(url) = WorkspaceUrl::parse(server) else {
         let reason = format!("current cluster URL {server} is not pointing to a workspace");
@@ -266,7 +272,7 @@ fn claim_warnings(bindings: &[Binding]) -> String {
                     && c.identity_hash == exported.identity_hash
             };
             let specified = binding.spec.permission_claims.iter().rfind(same);
-            let claim = exported.shown();
+            let claim = exported.display_name();
             if specified.is_none() {
                 out.push_str(&format!(
                     "Warning: claim for {claim} exported but not specified on APIBinding {name}\n\
@@ -284,10 +290,10 @@ fn claim_warnings(bindings: &[Binding]) -> String {
                         .map(|v| v.iter().map(String::as_str).collect::<Vec<_>>().join(","))
                         .unwrap_or_default()
                 };
-                let (has, expected) =
+                let (actual, expected) =
                     (list(specified.map(|c| &c.verbs)), list(specified.map(|_| &exported.verbs)));
                 out.push_str(&format!(
-                    "Warning: allowed verbs ({has}) on claim for {claim} on APIBinding {name} do not match \
+                    "Warning: allowed verbs ({actual}) on claim for {claim} on APIBinding {name} do not match \
                      expected verbs ({expected}).\n"
                 ));
             }

@@ -1,13 +1,14 @@
-//! The plugins' command lines, read the way their users' scripts already spell them.
+//! Parses the plugins' command lines.
 //!
-//! Grammar and error texts are those of pflag and cobra, which the Go plugins use: `--name value`,
-//! `--name=value`, `-n value`, `-nvalue`, grouped switches, flags before or after arguments, `--`
-//! ends flags.
-//! Invariant: after [`parse`] every flag name in [`Flags`] is one of the command's own.
+//! The grammar and error messages match pflag and cobra, which the Go plugins use: `--name value`,
+//! `--name=value`, `-n value`, `-nvalue`, grouped switches, flags before or after arguments, and
+//! `--` to end the flags.
+//!
+//! Invariant: after [`parse`], [`Flags`] only contains flags that the command accepts.
 
 use std::collections::BTreeMap;
 
-/// What a command line asks for, before anything is looked up.
+/// A parsed command line.
 #[derive(Debug)]
 pub struct Invocation {
     pub command: Command,
@@ -15,7 +16,7 @@ pub struct Invocation {
     pub args: Vec<String>,
 }
 
-/// A command of the plugins.
+/// A plugin subcommand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
     /// `ws [path]` and `ws use path`.
@@ -28,32 +29,32 @@ pub enum Command {
     Version,
 }
 
-/// Where parsing starts: which binary was called.
+/// The plugin binary that was invoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entry {
+pub enum EntryPoint {
     /// `kubectl ws`, with subcommands.
     Workspace,
     /// `kubectl create workspace`.
     Create,
 }
 
-/// Flags that were set, by long name; a switch holds `true` or `false`.
+/// The flags that were set, keyed by long name. A switch has the value `true` or `false`.
 #[derive(Debug, Default)]
 pub struct Flags(BTreeMap<&'static str, String>);
 
 impl Flags {
-    /// The value of a flag, if it was given and is not empty.
+    /// Returns the value of a flag if it is set and not empty.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|v| !v.is_empty())
     }
 
-    /// Whether a switch is on.
-    pub fn on(&self, name: &str) -> bool {
+    /// Returns whether a switch is on.
+    pub fn is_enabled(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|v| v == "true")
     }
 }
 
-/// Why a command line is not understood. Texts are pflag's and cobra's.
+/// An invalid command line. The messages match pflag and cobra.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("unknown flag: --{0}")]
@@ -77,54 +78,54 @@ pub enum Error {
 struct Flag {
     long: &'static str,
     short: Option<char>,
-    takes: Takes,
+    kind: FlagKind,
     help: &'static str,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Takes {
+enum FlagKind {
     Text,
     Switch,
 }
 
 const fn text(long: &'static str, help: &'static str) -> Flag {
-    Flag { long, short: None, takes: Takes::Text, help }
+    Flag { long, short: None, kind: FlagKind::Text, help }
 }
 
 const fn switch(long: &'static str, help: &'static str) -> Flag {
-    Flag { long, short: None, takes: Takes::Switch, help }
+    Flag { long, short: None, kind: FlagKind::Switch, help }
 }
 
-/// Flags of every command: how to reach the server.
+/// Connection flags, which all commands accept.
 const CONNECTION: &[Flag] = &[
-    text("kubeconfig", "path of the kubeconfig file"),
+    text("kubeconfig", "path to the kubeconfig file"),
     text("context", "kubeconfig context to use"),
     text("user", "kubeconfig user to use"),
     Flag {
         long: "namespace",
         short: Some('n'),
-        takes: Takes::Text,
-        help: "accepted; workspaces have no namespace",
+        kind: FlagKind::Text,
+        help: "ignored; workspaces are not namespaced",
     },
     text("server", "address and port of the server"),
     text("token", "bearer token"),
     text("username", "user name for basic authentication"),
     text("password", "password for basic authentication"),
     text("as-uid", "uid of the user that the kubeconfig impersonates"),
-    text("certificate-authority", "file with the certificate authority of the server"),
+    text("certificate-authority", "path to the server's CA certificate"),
     switch("insecure-skip-tls-verify", "do not verify the server's certificate"),
     text("tls-server-name", "name to verify the server's certificate against"),
     text("proxy-url", "not available in this version"),
-    switch("disable-compression", "accepted; responses are never compressed"),
+    switch("disable-compression", "ignored; responses are never compressed"),
 ];
 
-/// Flags of klog, which other plugins' users pass everywhere: accepted, without effect.
+/// klog flags. Users often pass them to every plugin, so they are accepted and ignored.
 const LOGGING: &[Flag] = &[
     Flag {
         long: "v",
         short: Some('v'),
-        takes: Takes::Text,
-        help: "log level (accepted, as are the other klog flags)",
+        kind: FlagKind::Text,
+        help: "log level (ignored, like all other klog flags)",
     },
     text("vmodule", ""),
     text("log_dir", ""),
@@ -143,7 +144,7 @@ const LOGGING: &[Flag] = &[
 ];
 
 const META: &[Flag] = &[
-    Flag { long: "help", short: Some('h'), takes: Takes::Switch, help: "show this text" },
+    Flag { long: "help", short: Some('h'), kind: FlagKind::Switch, help: "show this help" },
     switch("version", "show the version"),
 ];
 
@@ -151,13 +152,13 @@ const SHORT_OUTPUT: Flag = switch("short", "print only the path of the workspace
 const INTERACTIVE: Flag = Flag {
     long: "interactive",
     short: Some('i'),
-    takes: Takes::Switch,
+    kind: FlagKind::Switch,
     help: "not available in this version",
 };
 const WORKSPACE: Flag = Flag {
     long: "workspace",
     short: Some('w'),
-    takes: Takes::Text,
+    kind: FlagKind::Text,
     help: "workspace to work in: \":absolute:path\", \"relative\", \".\" or \"..\"",
 };
 
@@ -166,20 +167,23 @@ const CURRENT: &[Flag] = &[SHORT_OUTPUT];
 const CREATE: &[Flag] = &[
     text("type", "workspace type: \"name\" or \"path:name\""),
     switch("enter", "enter the workspace once it is ready"),
-    switch("ignore-existing", "no error if the workspace exists; --type must be absolute then"),
-    text("location-selector", "label selector of the shards to choose from"),
-    text("create-context", "create a kubeconfig context of this name for the workspace"),
+    switch(
+        "ignore-existing",
+        "succeed if the workspace already exists; requires --type to be absolute",
+    ),
+    text("location-selector", "label selector for the shards to choose from"),
+    text("create-context", "create a kubeconfig context with this name for the workspace"),
     WORKSPACE,
 ];
 const CREATE_CONTEXT: &[Flag] = &[switch("overwrite", "replace the context if it exists")];
 const TREE: &[Flag] = &[
-    Flag { long: "full", short: Some('f'), takes: Takes::Switch, help: "show full paths" },
+    Flag { long: "full", short: Some('f'), kind: FlagKind::Switch, help: "show full paths" },
     INTERACTIVE,
     switch("wide", "show phases of workspaces and logical clusters"),
     WORKSPACE,
 ];
 
-fn own_flags(command: Command) -> &'static [Flag] {
+fn command_flags(command: Command) -> &'static [Flag] {
     match command {
         Command::Use => USE,
         Command::Current => CURRENT,
@@ -191,7 +195,7 @@ fn own_flags(command: Command) -> &'static [Flag] {
 }
 
 fn all_flags(command: Command) -> impl Iterator<Item = &'static Flag> {
-    own_flags(command).iter().chain(CONNECTION).chain(LOGGING).chain(META)
+    command_flags(command).iter().chain(CONNECTION).chain(LOGGING).chain(META)
 }
 
 fn subcommand(word: &str) -> Option<Command> {
@@ -206,17 +210,16 @@ fn subcommand(word: &str) -> Option<Command> {
     })
 }
 
-/// The subcommand that the words name, without a look at its flags: what runs even if they are
-/// wrong.
-pub fn named_command(words: &[String]) -> Option<Command> {
+/// Returns the subcommand without parsing the flags, so it works even if they are invalid.
+pub fn find_subcommand(words: &[String]) -> Option<Command> {
     words.iter().find(|w| !w.starts_with('-')).and_then(|w| subcommand(w))
 }
 
-/// Reads a command line.
-pub fn parse(entry: Entry, words: &[String]) -> Result<Invocation, Error> {
-    let mut command = if entry == Entry::Create { Command::Create } else { Command::Use };
-    let mut may_descend = entry == Entry::Workspace;
-    let mut descended = entry == Entry::Create;
+/// Parses a command line.
+pub fn parse(entry: EntryPoint, words: &[String]) -> Result<Invocation, Error> {
+    let mut command = if entry == EntryPoint::Create { Command::Create } else { Command::Use };
+    let mut expects_subcommand = entry == EntryPoint::Workspace;
+    let mut has_subcommand = entry == EntryPoint::Create;
     let mut flags = Flags::default();
     let mut args = Vec::new();
     let mut rest = words.iter();
@@ -225,25 +228,25 @@ pub fn parse(entry: Entry, words: &[String]) -> Result<Invocation, Error> {
             args.extend(rest.cloned());
             break;
         } else if let Some(long) = word.strip_prefix("--") {
-            read_long(command, long, &mut rest, &mut flags)?;
+            parse_long(command, long, &mut rest, &mut flags)?;
         } else if word.len() > 1 && word.starts_with('-') {
-            read_short(command, &word[1..], &mut rest, &mut flags)?;
-        } else if let Some(sub) = subcommand(word).filter(|_| may_descend) {
-            (command, may_descend, descended) = (sub, false, true);
+            parse_short(command, &word[1..], &mut rest, &mut flags)?;
+        } else if let Some(sub) = subcommand(word).filter(|_| expects_subcommand) {
+            (command, expects_subcommand, has_subcommand) = (sub, false, true);
         } else {
-            may_descend = false;
+            expects_subcommand = false;
             args.push(word.clone());
         }
     }
-    if flags.on("help") {
+    if flags.is_enabled("help") {
         command = Command::Help;
-    } else if flags.on("version") {
+    } else if flags.is_enabled("version") {
         command = Command::Version;
     }
     let command = match command {
         Command::Create if args.len() != 1 => return Err(Error::OneArg(args.len())),
-        // cobra's RunE functions answer a wrong number of arguments with the help text.
-        Command::Use if args.len() > 1 || (descended && args.is_empty()) => Command::Help,
+        // The Go plugins' RunE functions print the help text if the number of arguments is wrong.
+        Command::Use if args.len() > 1 || (has_subcommand && args.is_empty()) => Command::Help,
         Command::CreateContext if args.len() > 1 => Command::Help,
         Command::Current | Command::Tree if !args.is_empty() => Command::Help,
         other => other,
@@ -251,7 +254,7 @@ pub fn parse(entry: Entry, words: &[String]) -> Result<Invocation, Error> {
     Ok(Invocation { command, flags, args })
 }
 
-fn read_long<'a>(
+fn parse_long<'a>(
     command: Command,
     word: &str,
     rest: &mut impl Iterator<Item = &'a String>,
@@ -264,52 +267,54 @@ fn read_long<'a>(
     let flag = all_flags(command)
         .find(|f| f.long == name)
         .ok_or_else(|| Error::UnknownLong(name.to_owned()))?;
-    let value = match (value, flag.takes) {
-        (Some(value), Takes::Text) => value.to_owned(),
-        (Some(value), Takes::Switch) => read_bool(format!("--{name}"), value)?,
-        (None, Takes::Switch) => "true".to_owned(),
-        (None, Takes::Text) => rest.next().cloned().ok_or(Error::NoValue(flag.long))?,
+    let value = match (value, flag.kind) {
+        (Some(value), FlagKind::Text) => value.to_owned(),
+        (Some(value), FlagKind::Switch) => parse_bool(format!("--{name}"), value)?,
+        (None, FlagKind::Switch) => "true".to_owned(),
+        (None, FlagKind::Text) => rest.next().cloned().ok_or(Error::NoValue(flag.long))?,
     };
     flags.0.insert(flag.long, value);
     Ok(())
 }
 
-fn read_short<'a>(
+fn parse_short<'a>(
     command: Command,
     group: &str,
     rest: &mut impl Iterator<Item = &'a String>,
     flags: &mut Flags,
 ) -> Result<(), Error> {
-    let mut left = group;
-    while let Some(letter) = left.chars().next() {
-        let group_left = left;
-        left = &left[letter.len_utf8()..];
+    let mut remaining = group;
+    while let Some(letter) = remaining.chars().next() {
+        let group_rest = remaining;
+        remaining = &remaining[letter.len_utf8()..];
         let flag = all_flags(command)
             .find(|f| f.short == Some(letter))
-            .ok_or_else(|| Error::UnknownShort(letter, group_left.to_owned()))?;
-        let value = match (left.strip_prefix('='), flag.takes) {
-            (Some(value), Takes::Switch) => {
-                left = "";
-                read_bool(format!("-{letter}, --{}", flag.long), value)?
+            .ok_or_else(|| Error::UnknownShort(letter, group_rest.to_owned()))?;
+        let value = match (remaining.strip_prefix('='), flag.kind) {
+            (Some(value), FlagKind::Switch) => {
+                remaining = "";
+                parse_bool(format!("-{letter}, --{}", flag.long), value)?
             }
-            (Some(value), Takes::Text) => {
-                left = "";
+            (Some(value), FlagKind::Text) => {
+                remaining = "";
                 value.to_owned()
             }
-            (None, Takes::Switch) => "true".to_owned(),
-            (None, Takes::Text) if !left.is_empty() => std::mem::take(&mut left).to_owned(),
-            (None, Takes::Text) => rest
+            (None, FlagKind::Switch) => "true".to_owned(),
+            (None, FlagKind::Text) if !remaining.is_empty() => {
+                std::mem::take(&mut remaining).to_owned()
+            }
+            (None, FlagKind::Text) => rest
                 .next()
                 .cloned()
-                .ok_or_else(|| Error::NoShortValue(letter, group_left.to_owned()))?,
+                .ok_or_else(|| Error::NoShortValue(letter, group_rest.to_owned()))?,
         };
         flags.0.insert(flag.long, value);
     }
     Ok(())
 }
 
-/// The spellings of Go's `strconv.ParseBool`.
-fn read_bool(flag: String, value: &str) -> Result<String, Error> {
+/// Parses a boolean like Go's `strconv.ParseBool`.
+fn parse_bool(flag: String, value: &str) -> Result<String, Error> {
     match value {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
@@ -317,14 +322,14 @@ fn read_bool(flag: String, value: &str) -> Result<String, Error> {
     }
 }
 
-/// The help text of a plugin.
-pub fn help(entry: Entry) -> String {
+/// Returns the help text for a plugin.
+pub fn help(entry: EntryPoint) -> String {
     let (head, commands): (&str, &[Command]) = match entry {
-        Entry::Create => (
+        EntryPoint::Create => (
             "Creates a workspace.\n\nUsage:\n  kubectl create workspace <name> [flags]\n",
             &[Command::Create],
         ),
-        Entry::Workspace => (
+        EntryPoint::Workspace => (
             WORKSPACE_HELP,
             &[Command::Use, Command::Create, Command::CreateContext, Command::Tree],
         ),
@@ -337,9 +342,9 @@ pub fn help(entry: Entry) -> String {
             Command::Tree => "tree",
             _ => "use, current",
         };
-        push_flags(&mut out, &format!("Flags of {title}"), own_flags(*command));
+        push_flags(&mut out, &format!("Flags for {title}"), command_flags(*command));
     }
-    push_flags(&mut out, "Flags of every command", CONNECTION);
+    push_flags(&mut out, "Flags for all commands", CONNECTION);
     push_flags(&mut out, "Other", &LOGGING[..1]);
     push_flags(&mut out, "", META);
     out
@@ -355,7 +360,7 @@ Usage:
   kubectl ws tree                    print the workspaces below the current one
 
 A path is relative (\"team:app\"), absolute (\":root:team\"), \".\" (current), \"..\" (parent), \"-\" (previous),
-\":\" (root) or \"~\" (home, where the server has home workspaces). \"/\" may stand for \":\".
+\":\" (root) or \"~\" (home, if the server has home workspaces). \"/\" can be used instead of \":\".
 ";
 
 fn push_flags(out: &mut String, title: &str, flags: &[Flag]) {
@@ -373,18 +378,18 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    fn check(entry: Entry, line: &str, expected: Expect) {
+    fn check(entry: EntryPoint, line: &str, expected: Expect) {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let shown = match parse(entry, &words) {
+        let output = match parse(entry, &words) {
             Ok(i) => format!("{:?} {:?} {:?}", i.command, i.flags.0, i.args),
             Err(error) => format!("Error: {error}"),
         };
-        expected.assert_eq(&shown);
+        expected.assert_eq(&output);
     }
 
     #[test]
-    fn lines_of_ws() {
-        let ws = |line: &str, expected: Expect| check(Entry::Workspace, line, expected);
+    fn parses_ws_command_lines() {
+        let ws = |line: &str, expected: Expect| check(EntryPoint::Workspace, line, expected);
         ws("", expect![[r#"Use {} []"#]]);
         ws("-", expect![[r#"Use {} ["-"]"#]]);
         ws("..:a --short", expect![[r#"Use {"short": "true"} ["..:a"]"#]]);
@@ -408,8 +413,8 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_worded_as_by_pflag() {
-        let ws = |line: &str, expected: Expect| check(Entry::Workspace, line, expected);
+    fn error_messages_match_pflag() {
+        let ws = |line: &str, expected: Expect| check(EntryPoint::Workspace, line, expected);
         ws("--foo", expect!["Error: unknown flag: --foo"]);
         ws("-x", expect!["Error: unknown shorthand flag: 'x' in -x"]);
         ws("tree --kubeconfig", expect!["Error: flag needs an argument: --kubeconfig"]);
@@ -422,7 +427,7 @@ mod tests {
             ]],
         );
         ws("create", expect!["Error: accepts 1 arg(s), received 0"]);
-        check(Entry::Create, "a b", expect!["Error: accepts 1 arg(s), received 2"]);
-        check(Entry::Create, "use", expect![[r#"Create {} ["use"]"#]]);
+        check(EntryPoint::Create, "a b", expect!["Error: accepts 1 arg(s), received 2"]);
+        check(EntryPoint::Create, "use", expect![[r#"Create {} ["use"]"#]]);
     }
 }

@@ -1,9 +1,12 @@
-//! Kubeconfig files: several read as one, edits written back to the file that an entry came from.
+//! Loads and merges kubeconfig files, and writes each edited entry back to the file it came from.
 //!
-//! Invariants: the first file that sets a value or defines an entry wins; an edit changes only what
-//! it names, so unknown fields and other entries survive; a reader never sees a half-written file.
-//! Source of the rules: client-go `tools/clientcmd` (`loader.go`, `config.go`).
-//! Deliberately absent: what the entries mean (see `connect`).
+//! The rules follow client-go's `tools/clientcmd` (`loader.go`, `config.go`):
+//!
+//! - The first file that sets a value or defines an entry wins.
+//! - An edit preserves unknown fields and unrelated entries.
+//! - A reader never sees a partially written file.
+//!
+//! The `connect` module interprets the entries.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -17,14 +20,14 @@ use std::time::Duration;
 use fp_object::yaml;
 use serde_json::{Map, Value, json};
 
-/// How often and how long to wait for another program that holds a file's lock.
+/// How many times to try to lock a file while another process holds the lock.
 const LOCK_TRIES_MAX: u32 = 200;
-const LOCK_PAUSE: Duration = Duration::from_millis(10);
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The fields of an entry, known ones and others.
+/// All fields of an entry, including unknown ones.
 pub type Fields = Map<String, Value>;
 
-/// One of the lists of a kubeconfig.
+/// A top-level list in a kubeconfig.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Section {
     Clusters,
@@ -33,7 +36,7 @@ pub enum Section {
 }
 
 impl Section {
-    fn list(self) -> &'static str {
+    fn list_key(self) -> &'static str {
         match self {
             Section::Clusters => "clusters",
             Section::Contexts => "contexts",
@@ -41,7 +44,7 @@ impl Section {
         }
     }
 
-    fn body(self) -> &'static str {
+    fn item_key(self) -> &'static str {
         match self {
             Section::Clusters => "cluster",
             Section::Contexts => "context",
@@ -52,30 +55,30 @@ impl Section {
 
 /// An entry and the file that it came from.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct ConfigEntry {
     pub fields: Fields,
     pub origin: PathBuf,
 }
 
-impl Entry {
-    /// A field's text, empty if absent. Plain numbers and booleans count as text, as in client-go's
-    /// YAML reader.
+impl ConfigEntry {
+    /// Returns a field as a string, which is empty if the field is missing. Numbers and booleans
+    /// are converted to strings, as in client-go's YAML reader.
     pub fn text(&self, field: &str) -> String {
         scalar_text(self.fields.get(field))
     }
 
-    pub fn on(&self, field: &str) -> bool {
+    pub fn is_enabled(&self, field: &str) -> bool {
         self.fields.get(field).and_then(Value::as_bool).unwrap_or(false)
     }
 
-    /// A copy with one field replaced.
+    /// Returns a copy with one field replaced.
     pub fn with(&self, field: &str, value: &str) -> Self {
         let mut copy = self.clone();
         copy.fields.insert(field.to_owned(), Value::from(value));
         copy
     }
 
-    /// The path in a field, which is relative to the entry's file.
+    /// Returns a field as a path, resolved relative to the entry's file.
     pub fn path(&self, field: &str) -> Option<PathBuf> {
         let text = self.text(field);
         (!text.is_empty()).then(|| self.dir().join(text))
@@ -95,7 +98,7 @@ fn scalar_text(value: Option<&Value>) -> String {
     }
 }
 
-/// Why a kubeconfig cannot be read or written.
+/// An error reading or writing a kubeconfig.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("stat {}: no such file or directory", .0.display())]
@@ -103,36 +106,37 @@ pub enum Error {
     #[error("error loading config file \"{}\": {source}", .path.display())]
     Read { path: PathBuf, source: io::Error },
     #[error("error loading config file \"{}\": {reason}", .path.display())]
-    Content { path: PathBuf, reason: String },
-    #[error("write config file \"{}\": {source}", .path.display())]
+    Invalid { path: PathBuf, reason: String },
+    #[error("cannot write config file \"{}\": {source}", .path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("config file \"{}\" is locked by another program; remove \"{}\" if none runs", .path.display(), .lock.display())]
+    #[error("config file \"{}\" is locked by another process; remove \"{}\" if that process is no \
+         longer running", .path.display(), .lock.display())]
     Locked { path: PathBuf, lock: PathBuf },
 }
 
-/// Changes to make in one go.
+/// A set of changes that are committed together.
 #[derive(Debug, Default)]
 pub struct Edit {
-    /// Entries to add or replace; `origin` says which file a new one belongs to.
-    pub entries: Vec<(Section, String, Entry)>,
+    /// Entries to add or replace. A new entry is written to the file in its `origin`.
+    pub entries: Vec<(Section, String, ConfigEntry)>,
     pub current_context: Option<String>,
 }
 
-/// All kubeconfig files of one call, in order of precedence.
+/// The loaded kubeconfig files, in order of precedence.
 #[derive(Debug)]
 pub struct Kubeconfig {
     sources: Vec<(PathBuf, Option<Value>)>,
 }
 
 impl Kubeconfig {
-    /// Loads the file of `--kubeconfig`, else those of `KUBECONFIG`, else `<home>/.kube/config`.
-    /// Only an explicit file must exist.
+    /// Loads the file given by `--kubeconfig`, falling back to the files in `KUBECONFIG` and then
+    /// to `<home>/.kube/config`. A missing file is only an error for `--kubeconfig`.
     pub fn load(
         explicit: Option<&str>,
-        variable: Option<&OsStr>,
+        env_value: Option<&OsStr>,
         home: Option<&Path>,
     ) -> Result<Self, Error> {
-        let mut paths: Vec<PathBuf> = match (explicit, variable.filter(|v| !v.is_empty())) {
+        let mut paths: Vec<PathBuf> = match (explicit, env_value.filter(|v| !v.is_empty())) {
             (Some(path), _) => vec![path.into()],
             (None, Some(list)) => {
                 std::env::split_paths(list).filter(|p| !p.as_os_str().is_empty()).collect()
@@ -157,7 +161,7 @@ impl Kubeconfig {
         Ok(Self { sources })
     }
 
-    /// The name of the current context, empty if none is set.
+    /// Returns the name of the current context, or an empty string if none is set.
     pub fn current_context(&self) -> String {
         self.documents()
             .map(|(_, d)| scalar_text(d.get("current-context")))
@@ -165,22 +169,25 @@ impl Kubeconfig {
             .unwrap_or_default()
     }
 
-    /// The entry of a name, from the first file that has it.
-    pub fn entry(&self, section: Section, name: &str) -> Option<Entry> {
+    /// Returns the named entry from the first file that defines it.
+    pub fn entry(&self, section: Section, name: &str) -> Option<ConfigEntry> {
         self.documents().find_map(|(path, document)| {
             let item =
                 items(document, section).find(|item| scalar_text(item.get("name")) == name)?;
-            let fields =
-                item.get(section.body()).and_then(Value::as_object).cloned().unwrap_or_default();
-            Some(Entry { fields, origin: path.to_owned() })
+            let fields = item
+                .get(section.item_key())
+                .and_then(Value::as_object)
+                .cloned()
+                .unwrap_or_default();
+            Some(ConfigEntry { fields, origin: path.to_owned() })
         })
     }
 
-    /// Writes an edit. Each file is locked, read again and replaced as a whole; the file with the
-    /// current context is the last, so that it never names an entry that is not there yet.
+    /// Writes an edit. Each file is locked, reloaded and replaced atomically. The file with the
+    /// current context is written last, so that it never refers to a missing entry.
     pub fn commit(&self, edit: &Edit) -> Result<(), Error> {
         let default = self.default_file();
-        let mut files: BTreeMap<PathBuf, Vec<(Section, &str, &Entry)>> = BTreeMap::new();
+        let mut files: BTreeMap<PathBuf, Vec<(Section, &str, &ConfigEntry)>> = BTreeMap::new();
         for (section, name, entry) in &edit.entries {
             let file = match self.entry(*section, name) {
                 Some(existing) => existing.origin,
@@ -189,12 +196,12 @@ impl Kubeconfig {
             files.entry(file).or_default().push((*section, name, entry));
         }
         let current = edit.current_context.as_deref().filter(|c| *c != self.current_context());
-        let with_current = files.remove(&default).unwrap_or_default();
+        let default_entries = files.remove(&default).unwrap_or_default();
         for (file, entries) in &files {
             rewrite(file, entries, None)?;
         }
-        if current.is_some() || !with_current.is_empty() {
-            rewrite(&default, &with_current, current)?;
+        if current.is_some() || !default_entries.is_empty() {
+            rewrite(&default, &default_entries, current)?;
         }
         Ok(())
     }
@@ -205,7 +212,8 @@ impl Kubeconfig {
             .filter_map(|(path, document)| Some((path.as_path(), document.as_ref()?)))
     }
 
-    /// Where the current context is written: the first file that exists, else the first.
+    /// Returns the file to write the current context to: the first existing file, or the first path
+    /// if none exists.
     fn default_file(&self) -> PathBuf {
         let existing = self.sources.iter().find(|(_, d)| d.is_some()).or(self.sources.first());
         existing.map(|(path, _)| path.clone()).unwrap_or_default()
@@ -213,54 +221,58 @@ impl Kubeconfig {
 }
 
 fn items(document: &Value, section: Section) -> impl Iterator<Item = &Value> {
-    document.get(section.list()).and_then(Value::as_array).into_iter().flatten()
+    document.get(section.list_key()).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// Reads a file; `None` if it does not exist, an empty mapping if it is empty.
+/// Reads a file. Returns `None` if it does not exist, and an empty mapping if it is empty.
 fn read(path: &Path) -> Result<Option<Value>, Error> {
     let text = match fs::read(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(source) => return Err(Error::Read { path: path.to_owned(), source }),
     };
-    let content = |reason: String| Error::Content { path: path.to_owned(), reason };
+    let invalid = |reason: String| Error::Invalid { path: path.to_owned(), reason };
     if text.trim_ascii().is_empty() {
         return Ok(Some(json!({})));
     }
-    let (document, twice) = yaml::decode_value(&text).map_err(|e| content(e.to_string()))?;
-    if let Some(twice) = twice.into_iter().next() {
-        return Err(content(twice));
+    let (document, duplicate_keys) =
+        yaml::decode_value(&text).map_err(|e| invalid(e.to_string()))?;
+    if let Some(duplicate) = duplicate_keys.into_iter().next() {
+        return Err(invalid(duplicate));
     }
     match document {
         Value::Null => Ok(Some(json!({}))),
         Value::Object(_) => {
             for section in [Section::Clusters, Section::Contexts, Section::Users] {
-                let list = document.get(section.list()).unwrap_or(&Value::Null);
+                let list = document.get(section.list_key()).unwrap_or(&Value::Null);
                 if !(list.is_null()
                     || list.as_array().is_some_and(|l| l.iter().all(Value::is_object)))
                 {
-                    return Err(content(format!("{} is not a list of mappings", section.list())));
+                    return Err(invalid(format!(
+                        "{} is not a list of mappings",
+                        section.list_key()
+                    )));
                 }
             }
             Ok(Some(document))
         }
-        _ => Err(content("not a mapping".to_owned())),
+        _ => Err(invalid("not a mapping".to_owned())),
     }
 }
 
 /// Applies changes to one file under its lock.
 fn rewrite(
     path: &Path,
-    entries: &[(Section, &str, &Entry)],
+    entries: &[(Section, &str, &ConfigEntry)],
     current: Option<&str>,
 ) -> Result<(), Error> {
-    // A link stays a link: the file that it points to is replaced.
+    // Preserve a symlink by replacing its target.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let fail = |source: io::Error| Error::Write { path: path.to_owned(), source };
     if let Some(dir) = target.parent().filter(|d| !d.as_os_str().is_empty()) {
         fs::create_dir_all(dir).map_err(fail)?;
     }
-    let _lock = Lock::take(path)?;
+    let _lock = Lock::acquire(path)?;
     let mut document = match read(&target)? {
         Some(Value::Object(document)) => document,
         _ => Map::new(),
@@ -278,7 +290,7 @@ fn rewrite(
 }
 
 /// Adds or replaces an entry, leaving the item's other keys as they are.
-fn put(document: &mut Fields, section: Section, name: &str, entry: &Entry, file: &Path) {
+fn put(document: &mut Fields, section: Section, name: &str, entry: &ConfigEntry, file: &Path) {
     let mut fields = entry.fields.clone();
     if entry.dir() != file.parent().unwrap_or(Path::new("")) {
         // The path was relative to the file that the entry was copied from.
@@ -287,18 +299,18 @@ fn put(document: &mut Fields, section: Section, name: &str, entry: &Entry, file:
             fields.insert("certificate-authority".to_owned(), absolute.to_string_lossy().into());
         }
     }
-    let list = document.entry(section.list()).or_insert_with(|| json!([]));
+    let list = document.entry(section.list_key()).or_insert_with(|| json!([]));
     if !list.is_array() {
         *list = json!([]);
     }
-    let list = list.as_array_mut().expect("made a list above");
+    let list = list.as_array_mut().expect("set to a list above");
     match list.iter_mut().find(|item| scalar_text(item.get("name")) == name) {
-        Some(item) => item[section.body()] = Value::Object(fields),
-        None => list.push(json!({ "name": name, section.body(): fields })),
+        Some(item) => item[section.item_key()] = Value::Object(fields),
+        None => list.push(json!({ "name": name, section.item_key(): fields })),
     }
 }
 
-/// Writes a file readable by its owner only, and swaps it in.
+/// Atomically replaces a file with a new one that only its owner can read.
 fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".{}.tmp", std::process::id()));
@@ -321,11 +333,12 @@ fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     written
 }
 
-/// client-go's lock of a kubeconfig: `<file>.lock` exists while someone writes.
+/// A kubeconfig lock that is compatible with client-go: `<file>.lock` exists for the duration of a
+/// write.
 struct Lock(PathBuf);
 
 impl Lock {
-    fn take(path: &Path) -> Result<Self, Error> {
+    fn acquire(path: &Path) -> Result<Self, Error> {
         let mut name = path.as_os_str().to_owned();
         name.push(".lock");
         let lock = PathBuf::from(name);
@@ -333,7 +346,7 @@ impl Lock {
             match File::create_new(&lock) {
                 Ok(_) => return Ok(Self(lock)),
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                    thread::sleep(LOCK_PAUSE)
+                    thread::sleep(LOCK_RETRY_DELAY)
                 }
                 Err(source) => return Err(Error::Write { path: path.to_owned(), source }),
             }
@@ -344,7 +357,7 @@ impl Lock {
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Nothing to do if it fails: the next writer names the file to remove.
+        // If this fails, the next writer's error message tells the user which file to remove.
         let _ = fs::remove_file(&self.0);
     }
 }

@@ -1,10 +1,11 @@
-//! The kubectl plugins of the one binary, chosen by the name it is called: `kubectl ws`, `kubectl
-//! create workspace` and `kubectl kcp workspace`.
+//! The kubectl plugins `kubectl ws`, `kubectl create workspace` and `kubectl kcp workspace`. The
+//! name that the binary is invoked with selects the plugin.
 //!
-//! A plugin reads the command line (`flags`), the kubeconfig (`kubeconfig`, `connect`), asks the
-//! server (`client`) and edits the kubeconfig. Output and exit codes are those of the Go plugins,
-//! so that scripts keep working.
-//! Deliberately absent: everything of the server; this crate knows it by HTTP only.
+//! A plugin parses the command line (`flags`), loads the kubeconfig (`kubeconfig`, `connect`),
+//! queries the server (`client`) and edits the kubeconfig. Output and exit codes match the Go
+//! plugins, so existing scripts keep working.
+//!
+//! This crate does not depend on the server crates. It only talks to the server over HTTP.
 
 mod client;
 mod connect;
@@ -21,33 +22,33 @@ mod tree;
 
 use std::io::{self, Write};
 
-use crate::flags::{Command, Entry};
+use crate::flags::{Command, EntryPoint};
 use crate::streams::Streams;
 
-/// Subcommands of Go's `kubectl kcp` that this version does not have.
+/// Subcommands of Go's `kubectl kcp` that are not implemented yet.
 const KCP_UNAVAILABLE: [&str; 4] = ["bind", "claims", "crd", "quickstart"];
 
 const CREATE_DEPRECATED: &str = "Command \"create\" is deprecated, install the 'kubectl create workspace' plugin \
     instead, compare https://docs.kcp.io/kcp/latest/setup/kubectl-plugin/.";
 
-/// Whether a binary of this name is one of the plugins.
-pub fn is_plugin(called: &str) -> bool {
-    plugin(called).is_some()
+/// Returns whether `binary_name` is the name of a plugin.
+pub fn is_plugin(binary_name: &str) -> bool {
+    plugin(binary_name).is_some()
 }
 
-/// Runs the plugin that `called` names (the file name of argv\[0\]) with the arguments after it.
-/// Returns the exit code: 0, or 1 after an error, which is on standard error.
-pub fn run(called: &str, args: &[String]) -> u8 {
+/// Runs the plugin selected by `binary_name` (the file name of argv\[0\]). Returns the exit code: 0
+/// on success, or 1 after printing an error to stderr.
+pub fn run(binary_name: &str, args: &[String]) -> u8 {
     let mut out = io::stdout().lock();
     let mut err = io::stderr().lock();
-    let result = execute(called, args, &mut Streams { out: &mut out, err: &mut err });
+    let result = execute(binary_name, args, &mut Streams { out: &mut out, err: &mut err });
     let flushed = out.flush();
     match result.and_then(|()| Ok(flushed?)) {
         Ok(()) => 0,
         Err(error) => {
-            let prefix = if plugin(called) == Some(Plugin::Kcp) { "error" } else { "Error" };
-            // One write, so that lines of programs that share a terminal stay whole. If the
-            // terminal is gone, the error cannot be reported.
+            let prefix = if plugin(binary_name) == Some(Plugin::Kcp) { "error" } else { "Error" };
+            // Use a single write so that the line is not interleaved with output from other
+            // processes. If the write fails, there is nowhere left to report the error.
             let _ = err.write_all(format!("{prefix}: {error}\n").as_bytes());
             1
         }
@@ -61,8 +62,8 @@ enum Plugin {
     Kcp,
 }
 
-fn plugin(called: &str) -> Option<Plugin> {
-    match called.rsplit('/').next().unwrap_or(called) {
+fn plugin(binary_name: &str) -> Option<Plugin> {
+    match binary_name.rsplit('/').next().unwrap_or(binary_name) {
         "kubectl-ws" | "kubectl-workspace" | "kubectl-workspaces" => Some(Plugin::Workspace),
         "kubectl-create_workspace" | "kubectl-create-workspace" => Some(Plugin::Create),
         "kubectl-kcp" => Some(Plugin::Kcp),
@@ -70,19 +71,19 @@ fn plugin(called: &str) -> Option<Plugin> {
     }
 }
 
-fn execute(called: &str, args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    match plugin(called) {
-        Some(Plugin::Workspace) => workspace(Entry::Workspace, args, streams),
-        Some(Plugin::Create) => workspace(Entry::Create, args, streams),
-        Some(Plugin::Kcp) => kcp(args, streams),
-        None => anyhow::bail!("{called} is not a plugin of this program"),
+fn execute(binary_name: &str, args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
+    match plugin(binary_name) {
+        Some(Plugin::Workspace) => run_workspace(EntryPoint::Workspace, args, streams),
+        Some(Plugin::Create) => run_workspace(EntryPoint::Create, args, streams),
+        Some(Plugin::Kcp) => run_kcp(args, streams),
+        None => anyhow::bail!("{binary_name} is not the name of a plugin"),
     }
 }
 
-fn kcp(args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
+fn run_kcp(args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
     match args.split_first() {
         Some((word, rest)) if ["workspace", "workspaces", "ws"].contains(&word.as_str()) => {
-            workspace(Entry::Workspace, rest, streams)
+            run_workspace(EntryPoint::Workspace, rest, streams)
         }
         Some((word, _)) if KCP_UNAVAILABLE.contains(&word.as_str()) => {
             anyhow::bail!("kubectl kcp {word} is not available in this version")
@@ -102,41 +103,53 @@ fn kcp(args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
     }
 }
 
-fn workspace(entry: Entry, args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    // cobra says so before it looks at the flags.
-    if entry == Entry::Workspace && flags::named_command(args) == Some(Command::Create) {
+fn run_workspace(
+    entry: EntryPoint,
+    args: &[String],
+    streams: &mut Streams<'_>,
+) -> anyhow::Result<()> {
+    // cobra prints the deprecation notice before it parses the flags.
+    if entry == EntryPoint::Workspace && flags::find_subcommand(args) == Some(Command::Create) {
         writeln!(streams.err, "{CREATE_DEPRECATED}")?;
     }
-    let call = flags::parse(entry, args)?;
-    let argument = call.args.first().map_or("", String::as_str);
-    let interactive =
-        matches!(call.command, Command::Use | Command::Tree) && call.flags.on("interactive");
+    let invocation = flags::parse(entry, args)?;
+    let argument = invocation.args.first().map_or("", String::as_str);
+    let interactive = matches!(invocation.command, Command::Use | Command::Tree)
+        && invocation.flags.is_enabled("interactive");
     anyhow::ensure!(
         !interactive,
         "the interactive workspace browser (-i) is not available in this version"
     );
-    match call.command {
-        Command::Use => {
-            enter::run(&session::open(&call.flags)?, argument, call.flags.on("short"), streams)
-        }
+    match invocation.command {
+        Command::Use => enter::run(
+            &session::open(&invocation.flags)?,
+            argument,
+            invocation.flags.is_enabled("short"),
+            streams,
+        ),
         Command::Current => {
-            let session = session::open(&call.flags)?;
-            enter::print_current(streams.out, &session.server, call.flags.on("short"), None)
+            let session = session::open(&invocation.flags)?;
+            enter::print_current(
+                streams.out,
+                &session.server,
+                invocation.flags.is_enabled("short"),
+                None,
+            )
         }
-        Command::Create => create::run(&session::open(&call.flags)?, argument, streams),
+        Command::Create => create::run(&session::open(&invocation.flags)?, argument, streams),
         Command::CreateContext => {
-            let wanted = context::Wanted {
+            let options = context::Options {
                 name: argument,
-                overwrite: call.flags.on("overwrite"),
+                overwrite: invocation.flags.is_enabled("overwrite"),
                 keep_current: false,
                 server: None,
             };
-            context::run(&session::load(&call.flags)?, &wanted, streams)
+            context::run(&session::load(&invocation.flags)?, &options, streams)
         }
-        Command::Tree => tree::run(&session::open(&call.flags)?, streams),
+        Command::Tree => tree::run(&session::open(&invocation.flags)?, streams),
         Command::Help => Ok(streams.out.write_all(flags::help(entry).as_bytes())?),
         Command::Version => {
-            let name = if entry == Entry::Create { "create" } else { "workspace" };
+            let name = if entry == EntryPoint::Create { "create" } else { "workspace" };
             Ok(writeln!(streams.out, "{name} version {}", version())?)
         }
     }

@@ -1,8 +1,7 @@
-//! Where a typed workspace path leads, from where the kubeconfig points.
+//! Resolves a workspace path from the command line against the current workspace, without any I/O.
 //!
-//! Pure: no server, no files. The current workspace is read from the server URL,
-//! `<base>/clusters/<path>`.
-//! Source of the rules: kcp `cli/pkg/workspace/plugin/use.go` and `cli/pkg/helpers`.
+//! The current workspace comes from the server URL, `<base>/clusters/<path>`. The rules follow
+//! kcp's `cli/pkg/workspace/plugin/use.go` and `cli/pkg/helpers`.
 
 use std::fmt;
 
@@ -19,7 +18,7 @@ pub struct WorkspaceUrl {
 }
 
 impl WorkspaceUrl {
-    /// Reads a server URL; `None` if it does not point to a workspace.
+    /// Parses a server URL. Returns `None` if it does not point to a workspace.
     pub fn parse(url: &str) -> Option<Self> {
         let url = url.split(['?', '#']).next().unwrap_or(url);
         let (base, after) = url.split_once(CLUSTERS)?;
@@ -31,8 +30,8 @@ impl WorkspaceUrl {
         &self.path
     }
 
-    /// The same server, at another workspace.
-    pub fn at(&self, path: ClusterPath) -> Self {
+    /// Returns the URL of another workspace on the same server.
+    pub fn with_path(&self, path: ClusterPath) -> Self {
         Self { base: self.base.clone(), path }
     }
 }
@@ -43,7 +42,7 @@ impl fmt::Display for WorkspaceUrl {
     }
 }
 
-/// Where the user wants to go.
+/// The workspace to switch to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// `-`
@@ -52,28 +51,30 @@ pub enum Destination {
     Root,
     /// `.`
     Current,
-    /// `~` and `~:below`; holds what follows the tilde.
+    /// `~` or `~:child`. Holds the text after the tilde.
     Home(String),
-    /// Anything else, with `:` as separator; a leading one makes it absolute.
+    /// Any other path. The separator is `:`, and a leading `:` makes the path absolute.
     Path(String),
 }
 
-/// A typed path and the notes that its reader gets.
+/// A parsed path argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Typed {
+pub struct ParsedPath {
     pub destination: Destination,
-    /// The path began with `root` without a colon, once the spelling of absolute paths.
+    /// The path started with `root` rather than `:root`, which is the old syntax for absolute
+    /// paths.
     pub legacy_absolute: bool,
 }
 
-/// Reads what was typed. `home_dir` is the user's home directory: shells expand `~` to it.
-pub fn interpret(typed: &str, home_dir: Option<&str>) -> Typed {
+/// Parses a path argument. `home_dir` is needed because the shell expands `~` to the user's home
+/// directory.
+pub fn interpret(input: &str, home_dir: Option<&str>) -> ParsedPath {
     let home_dir = home_dir.map(|h| h.trim_end_matches('/')).filter(|h| !h.is_empty());
     let below_home =
-        home_dir.and_then(|h| typed.strip_prefix(h)).filter(|r| r.is_empty() || r.starts_with('/'));
+        home_dir.and_then(|h| input.strip_prefix(h)).filter(|r| r.is_empty() || r.starts_with('/'));
     let mut name = match below_home {
         Some(rest) => format!("~{rest}"),
-        None => typed.to_owned(),
+        None => input.to_owned(),
     }
     .replace('/', ":");
     let legacy_absolute = name == "root" || name.starts_with("root:");
@@ -90,10 +91,10 @@ pub fn interpret(typed: &str, home_dir: Option<&str>) -> Typed {
             _ => Destination::Path(name),
         },
     };
-    Typed { destination, legacy_absolute }
+    ParsedPath { destination, legacy_absolute }
 }
 
-/// Why a path leads nowhere.
+/// A path that cannot be resolved.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("cannot go up from root")]
@@ -102,51 +103,51 @@ pub enum Error {
     Invalid(String),
 }
 
-/// A path made absolute and free of dots.
+/// An absolute path without `.` or `..` segments.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Resolved {
+pub struct ResolvedPath {
     pub path: ClusterPath,
-    /// The absolute path as typed, dots included: what error texts name.
-    pub spelled: String,
-    /// `.` or `..` took part.
+    /// The absolute path with its dots still in place, for error messages.
+    pub unnormalized: String,
+    /// The input contained `.` or `..`.
     pub had_dots: bool,
 }
 
-/// Makes a path absolute and walks its dots.
-pub fn resolve(name: &str, current: &ClusterPath) -> Result<Resolved, Error> {
-    let spelled = match name.strip_prefix(':') {
+/// Makes a path absolute and resolves its `.` and `..` segments.
+pub fn resolve(name: &str, current: &ClusterPath) -> Result<ResolvedPath, Error> {
+    let unnormalized = match name.strip_prefix(':') {
         Some(absolute) => absolute.to_owned(),
         None => format!("{current}:{name}"),
     };
-    let mut walked = String::new();
+    let mut normalized = String::new();
     let mut had_dots = false;
-    for part in spelled.split(':') {
+    for part in unnormalized.split(':') {
         match part {
             "." => had_dots = true,
-            ".." if walked.is_empty() => return Err(Error::AboveRoot),
+            ".." if normalized.is_empty() => return Err(Error::AboveRoot),
             ".." => {
                 had_dots = true;
-                let up = parent(&walked).len();
-                walked.truncate(up);
+                let up = parent(&normalized).len();
+                normalized.truncate(up);
             }
-            _ if walked.is_empty() => walked.push_str(part),
+            _ if normalized.is_empty() => normalized.push_str(part),
             _ => {
-                walked.push(':');
-                walked.push_str(part);
+                normalized.push(':');
+                normalized.push_str(part);
             }
         }
     }
-    let path = ClusterPath::parse(&walked).map_err(|_| Error::Invalid(name.to_owned()))?;
-    Ok(Resolved { path, spelled, had_dots })
+    let path = ClusterPath::parse(&normalized).map_err(|_| Error::Invalid(name.to_owned()))?;
+    Ok(ResolvedPath { path, unnormalized, had_dots })
 }
 
-/// The path one level up, empty above the first. A `system:` cluster is its own parent: it has no
-/// other.
+/// Returns the parent path, which is empty for a single segment. A `system:` cluster is treated as
+/// its own parent.
 fn parent(path: &str) -> &str {
     if path.starts_with("system:") { path } else { path.rsplit_once(':').map_or("", |(up, _)| up) }
 }
 
-/// The root of a path: its first segment, or the whole of a `system:` cluster.
+/// Returns the first segment of a path, or the whole path for a `system:` cluster.
 pub fn root_of(path: &ClusterPath) -> ClusterPath {
     let text = path.as_str();
     if text.starts_with("system:") {
@@ -156,7 +157,7 @@ pub fn root_of(path: &ClusterPath) -> ClusterPath {
     ClusterPath::parse(first).expect("the first segment of a valid path is valid")
 }
 
-/// The workspace's name and its parent, `None` for one without a parent.
+/// Splits a path into parent and name. Returns `None` if it has no parent.
 pub fn split(path: &ClusterPath) -> Option<(ClusterPath, &str)> {
     if path.as_str().starts_with("system:") { None } else { path.split_last() }
 }
@@ -166,8 +167,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_paths_lead() {
-        for (current, typed, expected) in [
+    fn resolves_paths() {
+        for (current, input, expected) in [
             ("root", "acme", "root:acme"),
             ("root", "acme/team", "root:acme:team"),
             ("root:acme", "..", "root dots"),
@@ -188,8 +189,8 @@ mod tests {
             ("system:admin", "..", "system:admin dots"),
             ("2hx0kq8p1", "x", "2hx0kq8p1:x"),
             ("root", "-", "previous"),
-            ("root", ":", "root of the current"),
-            ("root", "/", "root of the current"),
+            ("root", ":", "current root"),
+            ("root", "/", "current root"),
             ("root", ".", "current"),
             ("root", "", "home "),
             ("root", "~", "home "),
@@ -199,10 +200,10 @@ mod tests {
             ("root", "/home/mean", "home:mean"),
         ] {
             let current = ClusterPath::parse(current).expect("a valid path");
-            let typed_path = interpret(typed, Some("/home/me"));
-            let mut shown = match &typed_path.destination {
+            let parsed = interpret(input, Some("/home/me"));
+            let mut output = match &parsed.destination {
                 Destination::Previous => "previous".to_owned(),
-                Destination::Root => "root of the current".to_owned(),
+                Destination::Root => "current root".to_owned(),
                 Destination::Current => "current".to_owned(),
                 Destination::Home(rest) => format!("home {rest}"),
                 Destination::Path(name) => match resolve(name, &current) {
@@ -211,15 +212,15 @@ mod tests {
                     Err(error) => error.to_string(),
                 },
             };
-            if typed_path.legacy_absolute {
-                shown.push_str(" legacy");
+            if parsed.legacy_absolute {
+                output.push_str(" legacy");
             }
-            assert_eq!(shown, expected, "{typed:?} from {current}");
+            assert_eq!(output, expected, "{input:?} from {current}");
         }
     }
 
     #[test]
-    fn urls_of_workspaces() {
+    fn parses_workspace_urls() {
         for (url, expected) in [
             ("https://h:1/clusters/root", Some("https://h:1 root")),
             ("https://h/clusters/root:a/", Some("https://h root:a")),

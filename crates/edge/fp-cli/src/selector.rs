@@ -1,10 +1,10 @@
-//! Label selectors as typed (`a=b,c in (x,y),!d`), turned into the LabelSelector of an object.
+//! Parses a label selector string (`a=b,c in (x,y),!d`) into a LabelSelector object.
 //!
-//! Source of the grammar: apimachinery `pkg/labels` and `ParseToLabelSelector`.
+//! The grammar follows apimachinery's `pkg/labels` and `ParseToLabelSelector`.
 
 use serde_json::{Map, Value, json};
 
-/// Why a text is no selector.
+/// An invalid selector.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("unable to parse requirement: {0:?}")]
@@ -25,11 +25,11 @@ pub fn parse(text: &str) -> Result<Value, Error> {
         } else if let Some(key) = requirement.strip_prefix('!') {
             expressions.push(json!({ "key": word(key)?, "operator": "DoesNotExist" }));
         } else if let Some((key, value)) = requirement.split_once("!=") {
-            expressions.push(json!({ "key": word(key)?, "operator": "NotIn", "values": [value_of(value, bad)?] }));
+            expressions.push(json!({ "key": word(key)?, "operator": "NotIn", "values": [parse_value(value, bad)?] }));
         } else if let Some((key, value)) =
             requirement.split_once("==").or_else(|| requirement.split_once('='))
         {
-            labels.insert(word(key)?, value_of(value, bad)?.into());
+            labels.insert(word(key)?, parse_value(value, bad)?.into());
         } else if let Some(head) = requirement.strip_suffix(')') {
             let (head, values) = head.split_once('(').ok_or_else(bad)?;
             let (key, operator) = match head.split_whitespace().collect::<Vec<_>>()[..] {
@@ -38,7 +38,7 @@ pub fn parse(text: &str) -> Result<Value, Error> {
                 _ => return Err(bad()),
             };
             let values =
-                values.split(',').map(|v| value_of(v, bad)).collect::<Result<Vec<_>, _>>()?;
+                values.split(',').map(|v| parse_value(v, bad)).collect::<Result<Vec<_>, _>>()?;
             expressions.push(json!({ "key": word(key)?, "operator": operator, "values": values }));
         } else {
             expressions.push(json!({ "key": word(requirement)?, "operator": "Exists" }));
@@ -68,12 +68,13 @@ fn split(text: &str) -> Vec<&str> {
     .collect()
 }
 
-fn value_of(text: &str, bad: impl Fn() -> Error) -> Result<String, Error> {
+fn parse_value(text: &str, bad: impl Fn() -> Error) -> Result<String, Error> {
     let value = text.trim();
     if value.is_empty() || is_word(value) { Ok(value.to_owned()) } else { Err(bad()) }
 }
 
-/// The letters of label keys and values. The server checks the rest.
+/// Returns whether `text` is non-empty and only contains characters that are allowed in labels. The
+/// server does the full validation.
 fn is_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
 }
@@ -103,8 +104,8 @@ mod tests {
             ("=b", "unable to parse requirement: \"=b\""),
             ("a>1", "\">\" isn't supported in label selectors"),
         ] {
-            let shown = parse(text).map_or_else(|e| e.to_string(), |v| v.to_string());
-            assert_eq!(shown, expected, "{text:?}");
+            let output = parse(text).map_or_else(|e| e.to_string(), |v| v.to_string());
+            assert_eq!(output, expected, "{text:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What every command works with: the kubeconfig, the server URL that counts, and a client; and the
-//! fields of Workspace objects that the plugins read.
+//! The state that all commands share (kubeconfig, server URL and client), and the Workspace fields
+//! that the plugins read.
 
 use std::env;
 use std::path::Path;
@@ -15,17 +15,17 @@ use crate::path::{self, WorkspaceUrl};
 
 pub const WORKSPACES: Resource = Resource("tenancy.kcp.io", "v1alpha1", "workspaces");
 
-/// One call's view of the world.
+/// The state of one plugin invocation.
 pub struct Session<'a> {
     pub flags: &'a Flags,
     pub config: Kubeconfig,
     pub client: Client,
-    /// The server URL of the kubeconfig and flags, moved by `--workspace`.
+    /// The server URL from the kubeconfig and flags, with `--workspace` applied.
     pub server: String,
 }
 
 impl Session<'_> {
-    /// The current workspace, or the error that the server URL points to none.
+    /// Returns the current workspace. Fails if the server URL does not point to one.
     pub fn current(&self) -> anyhow::Result<WorkspaceUrl> {
         WorkspaceUrl::parse(&self.server).ok_or_else(|| {
             anyhow::anyhow!("current URL {:?} does not point to a workspace", self.server)
@@ -33,14 +33,14 @@ impl Session<'_> {
     }
 }
 
-/// Loads the kubeconfig that flags and environment name.
+/// Loads the kubeconfig selected by the flags and the environment.
 pub fn load(flags: &Flags) -> anyhow::Result<Kubeconfig> {
     let home = home_dir();
     let home = home.as_deref().map(Path::new);
     Ok(Kubeconfig::load(flags.text("kubeconfig"), env::var_os("KUBECONFIG").as_deref(), home)?)
 }
 
-/// Loads the kubeconfig and prepares a client; asks nothing yet.
+/// Loads the kubeconfig and creates a client. Does not contact the server.
 pub fn open(flags: &Flags) -> anyhow::Result<Session<'_>> {
     let config = load(flags)?;
     let connection = connect::resolve(&config, flags)?;
@@ -55,25 +55,25 @@ pub fn home_dir() -> Option<String> {
     env::var("HOME").ok().filter(|h| !h.is_empty())
 }
 
-/// Moves a server URL to the workspace of `--workspace`.
+/// Rewrites a server URL to point to the workspace given by `--workspace`.
 fn override_workspace(server: &str, workspace: &str) -> anyhow::Result<String> {
     let url = WorkspaceUrl::parse(server)
         .ok_or_else(|| anyhow::anyhow!("current URL {server:?} does not point to a workspace"))?;
     match path::resolve(workspace, url.path()) {
-        Ok(resolved) => Ok(url.at(resolved.path).to_string()),
+        Ok(resolved) => Ok(url.with_path(resolved.path).to_string()),
         Err(path::Error::AboveRoot) => anyhow::bail!("cannot go above the root workspace"),
         Err(error) => Err(error.into()),
     }
 }
 
-/// A Workspace, as far as the plugins read it.
+/// The fields of a Workspace that the plugins need.
 #[derive(Debug, Deserialize)]
 pub struct Workspace {
     pub metadata: Metadata,
     #[serde(default)]
-    pub spec: Spec,
+    pub spec: WorkspaceSpec,
     #[serde(default)]
-    pub status: Status,
+    pub status: PhaseStatus,
 }
 
 #[derive(Debug, Deserialize)]
@@ -85,7 +85,7 @@ pub struct Metadata {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Spec {
+pub struct WorkspaceSpec {
     #[serde(rename = "type")]
     pub kind: Option<TypeReference>,
     #[serde(rename = "URL")]
@@ -93,7 +93,7 @@ pub struct Spec {
     pub mount: Option<serde::de::IgnoredAny>,
 }
 
-/// The type of a workspace: where it is defined, and its name there.
+/// A reference to a WorkspaceType.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub struct TypeReference {
@@ -102,8 +102,8 @@ pub struct TypeReference {
 }
 
 impl TypeReference {
-    /// `path:name`, or the name alone.
-    pub fn shown(&self) -> String {
+    /// Returns `path:name`, or just the name if there is no path.
+    pub fn qualified_name(&self) -> String {
         if self.path.is_empty() {
             self.name.clone()
         } else {
@@ -114,7 +114,7 @@ impl TypeReference {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub struct Status {
+pub struct PhaseStatus {
     pub phase: String,
 }
 
@@ -123,19 +123,19 @@ impl Workspace {
         self.status.phase == "Ready"
     }
 
-    pub fn type_shown(&self) -> String {
-        self.spec.kind.as_ref().map(TypeReference::shown).unwrap_or_default()
+    pub fn type_name(&self) -> String {
+        self.spec.kind.as_ref().map(TypeReference::qualified_name).unwrap_or_default()
     }
 }
 
-/// A list, as far as the plugins read it.
+/// The items of a list response.
 #[derive(Debug, Deserialize)]
 pub struct List<T> {
     #[serde(default = "Vec::new")]
     pub items: Vec<T>,
 }
 
-/// The workspace below a parent.
+/// Gets the Workspace `name` in `parent`.
 pub fn get_workspace(
     client: &Client,
     parent: &ClusterPath,
@@ -159,8 +159,8 @@ mod tests {
             ("https://h/clusters/root", "..:..", "cannot go above the root workspace"),
             ("https://h/clusters/root", ":root:..", "invalid workspace path: :root:.."),
         ] {
-            let shown = override_workspace(server, workspace).unwrap_or_else(|e| e.to_string());
-            assert_eq!(shown, expected, "-w {workspace} at {server}");
+            let output = override_workspace(server, workspace).unwrap_or_else(|e| e.to_string());
+            assert_eq!(output, expected, "-w {workspace} at {server}");
         }
     }
 }

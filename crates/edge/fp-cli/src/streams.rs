@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-/// Where a plugin writes.
+/// A plugin's stdout and stderr.
 pub(crate) struct Streams<'a> {
     pub(crate) out: &'a mut dyn Write,
     pub(crate) err: &'a mut dyn Write,

@@ -1,6 +1,6 @@
-//! `kubectl ws tree`: the workspaces below the current one, drawn as a tree.
+//! `kubectl ws tree`: prints the workspaces below the current one as a tree.
 //!
-//! Reading ([`read`]) and drawing ([`draw`], [`align`]) are apart; drawing is pure.
+//! [`fetch_tree`] queries the server. [`draw`] and [`align`] are pure.
 
 use anyhow::{Context as _, ensure};
 use fp_base::ClusterPath;
@@ -8,14 +8,14 @@ use serde::Deserialize;
 
 use crate::client::{Client, Error, Resource};
 use crate::path::WorkspaceUrl;
-use crate::session::{List, Session, Status, WORKSPACES, Workspace};
+use crate::session::{List, PhaseStatus, Session, WORKSPACES, Workspace};
 use crate::streams::Streams;
 
 const LOGICAL_CLUSTERS: Resource = Resource("core.kcp.io", "v1alpha1", "logicalclusters");
 
-/// Deeper than any path that a server accepts; a server that sends us in circles ends here.
+/// Guards against cycles in the server's responses. No valid path is this deep.
 const DEPTH_MAX: usize = 128;
-/// Blanks between the columns of `--wide`.
+/// The number of spaces between columns with `--wide`.
 const COLUMN_GAP: usize = 2;
 
 /// A workspace to draw; columns of its label are separated by tabs.
@@ -33,7 +33,8 @@ struct Style {
 
 /// Prints the tree of the current workspace.
 pub fn run(session: &Session<'_>, streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    let style = Style { full: session.flags.on("full"), wide: session.flags.on("wide") };
+    let style =
+        Style { full: session.flags.is_enabled("full"), wide: session.flags.is_enabled("wide") };
     let Some(url) = WorkspaceUrl::parse(&session.server) else {
         let server = &session.server;
         return Ok(writeln!(
@@ -46,8 +47,14 @@ pub fn run(session: &Session<'_>, streams: &mut Streams<'_>) -> anyhow::Result<(
         true => path.as_str(),
         false => path.as_str().rsplit(':').next().unwrap_or(path.as_str()),
     };
-    let root =
-        read(&session.client, path, name, label(&session.client, path, name, "", style), style, 0)?;
+    let root = fetch_tree(
+        &session.client,
+        path,
+        name,
+        label(&session.client, path, name, "", style),
+        style,
+        0,
+    )?;
     let drawn = draw(&root);
     if style.wide {
         streams.out.write_all(align(&drawn).as_bytes())?;
@@ -57,9 +64,9 @@ pub fn run(session: &Session<'_>, streams: &mut Streams<'_>) -> anyhow::Result<(
     Ok(())
 }
 
-/// Reads a workspace's children and theirs. Workspaces being deleted are left out: they may refuse
-/// to be read.
-fn read(
+/// Fetches a workspace's descendants. Skips workspaces that are being deleted, because requests to
+/// them may be rejected.
+fn fetch_tree(
     client: &Client,
     path: &ClusterPath,
     name: &str,
@@ -70,16 +77,18 @@ fn read(
     ensure!(depth < DEPTH_MAX, "workspace {path} is nested deeper than {DEPTH_MAX} levels");
     let list: List<Workspace> = match client.get(path, WORKSPACES, "") {
         Err(error) if error.is_not_found() => List { items: vec![] },
-        // A child that the user may not enter does not hide the others.
+        // One inaccessible child must not fail the whole command.
         Err(error) if error.is_forbidden() && depth > 0 => List { items: vec![] },
-        answer => answer?,
+        result => result?,
     };
     let mut children = Vec::with_capacity(list.items.len());
     for workspace in list.items.iter().filter(|w| w.metadata.deletion_timestamp.is_none()) {
-        let own = &workspace.metadata.name;
-        let child_name = if style.full { format!("{name}:{own}") } else { own.clone() };
+        let short_name = &workspace.metadata.name;
+        let child_name =
+            if style.full { format!("{name}:{short_name}") } else { short_name.clone() };
         if workspace.spec.mount.is_some() {
-            // A mount's content is another server's; its URL may lead back to here.
+            // Don't descend into a mount. Another server provides its content, and its URL may
+            // point back here.
             children.push(Node { label: format!("{child_name} [m]"), children: vec![] });
             continue;
         }
@@ -88,7 +97,14 @@ fn read(
             format!("current config context URL {url:?} does not point to workspace")
         })?;
         let child_label = label(client, child.path(), &child_name, &workspace.status.phase, style);
-        children.push(read(client, child.path(), &child_name, child_label, style, depth + 1)?);
+        children.push(fetch_tree(
+            client,
+            child.path(),
+            &child_name,
+            child_label,
+            style,
+            depth + 1,
+        )?);
     }
     Ok(Node { label: label_text, children })
 }
@@ -103,7 +119,7 @@ fn label(
     #[derive(Deserialize)]
     struct LogicalCluster {
         #[serde(default)]
-        status: Status,
+        status: PhaseStatus,
     }
     if !style.wide {
         return name.to_owned();
@@ -114,24 +130,24 @@ fn label(
     format!("{name}\tws={workspace_phase}\tlc={}", cluster_phase.as_deref().unwrap_or("Unknown"))
 }
 
-/// Draws a tree below a line with a dot.
+/// Draws the tree under a root line that contains `.`.
 fn draw(root: &Node) -> String {
     let mut out = ".\n".to_owned();
-    draw_below(&mut out, "", std::slice::from_ref(root));
+    draw_children(&mut out, "", std::slice::from_ref(root));
     out
 }
 
-fn draw_below(out: &mut String, indent: &str, nodes: &[Node]) {
+fn draw_children(out: &mut String, indent: &str, nodes: &[Node]) {
     for (i, node) in nodes.iter().enumerate() {
         let last = i + 1 == nodes.len();
         out.push_str(&format!("{indent}{} {}\n", if last { "└──" } else { "├──" }, node.label));
-        let below = format!("{indent}{}", if last { "    " } else { "│   " });
-        draw_below(out, &below, &node.children);
+        let child_indent = format!("{indent}{}", if last { "    " } else { "│   " });
+        draw_children(out, &child_indent, &node.children);
     }
 }
 
-/// Turns tabs into aligned columns. As in Go's text/tabwriter a column ends at a line that does not
-/// have it.
+/// Turns tabs into aligned columns. As in Go's text/tabwriter, a column ends at the first line that
+/// lacks it.
 fn align(text: &str) -> String {
     let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split('\t').collect()).collect();
     let mut out = String::with_capacity(text.len() * 2);

@@ -1,7 +1,7 @@
-//! A front by itself, for tests and benches that need it as a process.
+//! A standalone front, for tests and benchmarks that need a separate process.
 //!
-//! `front <folder> <listen> [--take] [--drain-seconds=N]`; it prints its address when it serves and
-//! ends on SIGTERM.
+//! Usage: `front <dir> <listen> [--take] [--drain-seconds=N]`. It prints its address once it is
+//! serving and exits on SIGTERM.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -29,11 +29,11 @@ fn main() -> ExitCode {
 #[tokio::main]
 async fn serve() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
-    let usage = "front <folder> <listen> [--take] [--drain-seconds=N]";
+    let usage = "front <dir> <listen> [--take] [--drain-seconds=N]";
     let mut options = FrontOptions {
-        folder: args.next().ok_or(usage)?.into(),
+        dir: args.next().ok_or(usage)?.into(),
         listen: args.next().ok_or(usage)?.parse()?,
-        connections: limits::CONNECTIONS_WANTED,
+        connections: limits::CONNECTIONS_DEFAULT,
         drain: Duration::from_secs(60),
         take: false,
         fail_over: false,
@@ -52,7 +52,7 @@ async fn serve() -> Result<(), Box<dyn std::error::Error>> {
     println!("{}", running.address());
     std::io::stdout().flush()?;
     tokio::select! {
-        _ = running.ended() => {}
+        _ = running.wait() => {}
         _ = term.recv() => drop(running.stop().await),
     }
     Ok(())

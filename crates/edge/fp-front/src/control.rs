@@ -1,8 +1,8 @@
-//! The control protocol: one JSON request a line, one JSON answer a line, over a Unix socket.
+//! The control protocol: newline-delimited JSON requests and responses over a Unix socket.
 //!
-//! A request is `{"version": 1, "op": ..., ...}`; an answer `{"version": 1, "status": {...}}`, the
-//! state after the request, or `{"version": 1, "error": {"code": ..., "message": ...}}`.
-//! `docs/guide/front.md` has the fields.
+//! A request is `{"version": 1, "op": ..., ...}`. The response is either `{"version": 1, "status":
+//! {...}}` with the state after the request, or `{"version": 1, "error": {"code": ..., "message":
+//! ...}}`. `docs/guide/front.md` describes the fields.
 
 mod client;
 pub(crate) mod server;
@@ -13,27 +13,27 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::slots::{Kind, Refused, SlotName};
+use crate::slots::{ServerKind, SlotError, SlotName};
 
 pub use client::{Client, ClientError};
 
-/// The version of requests and answers.
+/// The protocol version.
 pub const VERSION: u64 = 1;
 
-/// What a controller asks for.
+/// A request from a control client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Request {
-    /// Nothing is changed.
+    /// Returns the status without changing anything.
     Status {},
-    /// A slot is added or replaced. Of the live one, new connections go to the new address.
-    Set(SlotFacts),
-    /// New connections go to a slot. The slot file says so before they do.
+    /// Adds or replaces a slot. If the slot is live, new connections go to its new address.
+    Set(SlotSpec),
+    /// Makes a slot live. The slot file is updated before new connections go to the slot.
     Flip { slot: SlotName },
-    /// A slot is where a way leads when the live one dies or is given up.
+    /// Makes a slot the standby, which takes over after a failover or a rollback.
     Standby { slot: SlotName },
-    /// No way leads back to a slot; its open connections may stay until the deadline, if there is
-    /// one, and are reset then.
+    /// Stops using a slot as the standby. If a deadline is given, the slot's remaining connections
+    /// are reset when it expires.
     Drain {
         slot: SlotName,
         #[serde(rename = "deadlineSeconds", default, skip_serializing_if = "Option::is_none")]
@@ -41,17 +41,17 @@ pub enum Request {
     },
     /// Closes each connection of a slot that is not live, at its next pause between requests.
     Close { slot: SlotName },
-    /// The caller is a front and gets the sockets.
+    /// Hands the sockets over to the caller, which must be a new front.
     Take {},
 }
 
-/// A slot as a controller names it.
+/// The description of a slot in a `set` request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct SlotFacts {
+pub struct SlotSpec {
     pub slot: SlotName,
     pub address: SocketAddr,
-    pub kind: Kind,
+    pub kind: ServerKind,
     #[serde(default)]
     pub binary: String,
     #[serde(default)]
@@ -60,37 +60,37 @@ pub struct SlotFacts {
     pub invocation_id: Option<String>,
 }
 
-/// What a front says of itself.
+/// The current state of a front.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Status {
+pub struct FrontStatus {
     /// The public address.
     pub listen: SocketAddr,
-    /// The slot of new connections.
+    /// The slot that receives new connections.
     pub live: Option<SlotName>,
     pub standby: Option<SlotName>,
-    /// Whether the standby becomes live by itself when the live slot refuses.
+    /// Whether the standby automatically becomes live when the live slot refuses a connection.
     #[serde(default)]
     pub fail_over: bool,
-    /// Changes of the slot table since it was made.
+    /// The number of changes to the slot table since it was created.
     pub generation: u64,
     pub uptime_seconds: u64,
-    pub connections: Connections,
+    pub connections: ConnectionStats,
     pub slots: BTreeMap<SlotName, SlotStatus>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Connections {
+pub struct ConnectionStats {
     pub open: u32,
-    /// Above it new connections wait in the kernel's queue.
+    /// The effective connection limit. Further connections wait in the kernel's accept queue.
     pub limit: u32,
-    /// What was asked for; more than `limit` where file descriptors do not suffice.
+    /// The configured limit. It exceeds `limit` if there are not enough file descriptors.
     pub wanted: u32,
     pub file_descriptors: u64,
-    /// Since the front started.
+    /// The number of connections accepted since the front started.
     pub accepted: u64,
-    /// Accepted, but reset because no slot took them.
+    /// The number of connections that were accepted but then reset because no slot was reachable.
     pub refused: u64,
 }
 
@@ -98,106 +98,111 @@ pub struct Connections {
 #[serde(rename_all = "camelCase")]
 pub struct SlotStatus {
     pub address: SocketAddr,
-    pub kind: Kind,
+    pub kind: ServerKind,
     pub binary: String,
     pub store: String,
     #[serde(rename = "invocationID")]
     pub invocation_id: Option<String>,
-    /// Connections that this front carries to the slot.
+    /// The number of connections that this front is forwarding to the slot.
     pub open: u32,
     pub draining: bool,
-    /// Until open connections are reset.
+    /// The time left until open connections are reset.
     pub deadline_seconds: Option<u64>,
 }
 
-/// The line that answers a request.
+/// The response to a request.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Answer {
+pub struct Response {
     pub version: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub status: Option<Status>,
+    pub status: Option<FrontStatus>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<Fault>,
+    pub error: Option<ControlError>,
 }
 
-/// Why a request has not been done.
+/// The error in a response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{message}")]
-pub struct Fault {
-    pub code: Code,
+pub struct ControlError {
+    pub code: ErrorCode,
     pub message: String,
 }
 
-/// The kind of a [`Fault`], for programs.
+/// The machine-readable category of a [`ControlError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Code {
-    /// The line is no request, or too long.
+pub enum ErrorCode {
+    /// The line is not a valid request, or is too long.
     Malformed,
-    /// The request is of another version of the protocol.
+    /// The request uses a different protocol version.
     Version,
     /// There is no such slot.
     UnknownSlot,
     /// The slot is live.
     SlotIsLive,
-    /// A name, a fact, or the number of slots.
+    /// The slot's name or one of its fields is invalid, or there are too many slots.
     Invalid,
-    /// The slot file could not be written; nothing has changed for connections.
+    /// The slot file could not be written. Routing is unchanged.
     SlotFile,
-    /// The front is ending.
+    /// The front is shutting down.
     Ending,
 }
 
-impl Fault {
-    pub(crate) fn new(code: Code, message: impl Into<String>) -> Self {
+impl ControlError {
+    pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 }
 
-impl From<Refused> for Fault {
-    fn from(refused: Refused) -> Self {
-        let code = match refused {
-            Refused::Unknown { .. } => Code::UnknownSlot,
-            Refused::Live { .. } => Code::SlotIsLive,
-            _ => Code::Invalid,
+impl From<SlotError> for ControlError {
+    fn from(error: SlotError) -> Self {
+        let code = match error {
+            SlotError::Unknown { .. } => ErrorCode::UnknownSlot,
+            SlotError::Live { .. } => ErrorCode::SlotIsLive,
+            _ => ErrorCode::Invalid,
         };
-        Self::new(code, refused.to_string())
+        Self::new(code, error.to_string())
     }
 }
 
-impl Answer {
-    fn of(outcome: Result<Status, Fault>) -> Self {
+impl Response {
+    fn from_result(outcome: Result<FrontStatus, ControlError>) -> Self {
         let (status, error) = match outcome {
             Ok(status) => (Some(status), None),
-            Err(fault) => (None, Some(fault)),
+            Err(failure) => (None, Some(failure)),
         };
         Self { version: VERSION, status, error }
     }
 
-    fn line(&self) -> Vec<u8> {
-        let mut line = serde_json::to_vec(self).expect("an answer is JSON");
+    fn to_line(&self) -> Vec<u8> {
+        let mut line = serde_json::to_vec(self).expect("a response serializes to JSON");
         line.push(b'\n');
         line
     }
 }
 
-/// The request of a line.
-fn parse(line: &[u8]) -> Result<Request, Fault> {
-    let malformed = |e: serde_json::Error| Fault::new(Code::Malformed, e.to_string());
+/// Parses a request line.
+fn parse_request(line: &[u8]) -> Result<Request, ControlError> {
+    let malformed = |e: serde_json::Error| ControlError::new(ErrorCode::Malformed, e.to_string());
     let mut value: Value = serde_json::from_slice(line).map_err(malformed)?;
     let version = value.as_object_mut().and_then(|fields| fields.remove("version"));
     match version.as_ref().and_then(Value::as_u64) {
         Some(VERSION) => serde_json::from_value(value).map_err(malformed),
         Some(other) => {
-            let message = format!("this front speaks version {VERSION}, not {other}");
-            Err(Fault::new(Code::Version, message))
+            let message = format!(
+                "unsupported protocol version {other}; this front supports version {VERSION}"
+            );
+            Err(ControlError::new(ErrorCode::Version, message))
         }
-        None => Err(Fault::new(Code::Malformed, "a request is an object with a version")),
+        None => Err(ControlError::new(
+            ErrorCode::Malformed,
+            "a request must be an object with a version",
+        )),
     }
 }
 
-/// The line of a request.
-fn line(request: &Request) -> Vec<u8> {
-    let mut value = serde_json::to_value(request).expect("a request is JSON");
+/// Encodes a request as a line.
+fn encode_request(request: &Request) -> Vec<u8> {
+    let mut value = serde_json::to_value(request).expect("a request serializes to JSON");
     value["version"] = VERSION.into();
     format!("{value}\n").into_bytes()
 }
@@ -208,7 +213,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn requests_are_lines() {
+    fn parses_request_lines() {
         let lines = [
             r#"{"version": 1, "op": "status"}"#,
             r#"{"version": 1, "op": "flip", "slot": "b"}"#,
@@ -229,13 +234,16 @@ mod tests {
             "",
         ];
         let mut out = String::new();
-        for given in lines {
-            match parse(given.as_bytes()) {
+        for input in lines {
+            match parse_request(input.as_bytes()) {
                 Ok(request) => {
-                    assert_eq!(parse(&super::line(&request)), Ok(request.clone()));
+                    assert_eq!(
+                        parse_request(&super::encode_request(&request)),
+                        Ok(request.clone())
+                    );
                     out += &format!("{request:?}\n");
                 }
-                Err(fault) => out += &format!("{:?}: {fault}\n", fault.code),
+                Err(failure) => out += &format!("{:?}: {failure}\n", failure.code),
             }
         }
         expect![[r#"
@@ -244,16 +252,16 @@ mod tests {
             Standby { slot: SlotName("b") }
             Drain { slot: SlotName("a"), deadline_secs: Some(30) }
             Drain { slot: SlotName("a"), deadline_secs: None }
-            Set(SlotFacts { slot: SlotName("a"), address: 127.0.0.1:1, kind: Kcp, binary: "", store: "", invocation_id: None })
+            Set(SlotSpec { slot: SlotName("a"), address: 127.0.0.1:1, kind: Kcp, binary: "", store: "", invocation_id: None })
             Take
             Malformed: missing field `slot`
-            Malformed: a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not "B!"
+            Malformed: a slot name must be 1 to 63 lowercase letters, digits or inner hyphens, got "B!"
             Malformed: unknown field `force`, expected `slot`
             Malformed: invalid value: integer `-1`, expected u32
             Malformed: unknown variant `stop`, expected one of `status`, `set`, `flip`, `standby`, `drain`, `close`, `take`
-            Version: this front speaks version 1, not 2
-            Malformed: a request is an object with a version
-            Malformed: a request is an object with a version
+            Version: unsupported protocol version 2; this front supports version 1
+            Malformed: a request must be an object with a version
+            Malformed: a request must be an object with a version
             Malformed: expected value at line 1 column 1
             Malformed: EOF while parsing a value at line 1 column 0
         "#]].assert_eq(&out);

@@ -1,8 +1,8 @@
-//! Bytes between two sockets, both ways, until both have ended or one has died.
+//! Copies bytes between two sockets in both directions, until both are closed or one fails.
 //!
-//! A connection holds no buffer while nothing flows: a read goes to a buffer of the thread and on
-//! from there, and what the other side does not take at once is kept in a block of just that size.
-//! A flow that fills its reads goes through a kernel pipe instead (see [`crate::pipes`]).
+//! An idle connection holds no buffer. Data is read into a thread-local buffer and written out
+//! immediately, and only the part that could not be written is moved to the heap. Bulk transfers go
+//! through a kernel pipe instead (see [`crate::pipes`]).
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -18,65 +18,69 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::limits;
 use crate::pause::Activity;
-use crate::pipes::{Pipe, Pipes};
+use crate::pipes::{Pipe, PipePool};
 
 thread_local! {
-    /// What one read takes. It is used within one poll only, so every connection that the thread
-    /// serves can share it.
-    static READ: RefCell<Box<[u8]>> = RefCell::new(vec![0; limits::READ_BYTES].into());
+    /// The read buffer. It is only used within a single poll, so all connections on the thread can
+    /// share it.
+    static READ_BUFFER: RefCell<Box<[u8]>> = RefCell::new(vec![0; limits::READ_BYTES].into());
 }
 
-/// How a pair of sockets came to its end.
+/// How copying finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// Each side's end was passed on to the other, where that still listened.
+pub enum CopyOutcome {
+    /// Each side's EOF was forwarded to the other side, if it was still connected.
     Closed,
-    /// One side died, so the other must be reset.
-    Died,
+    /// One side failed, so the other must be reset.
+    Failed,
 }
 
-/// Copies until the end, or until the first pause between requests after `close`. Both sockets are
-/// still open then; closing or resetting is the caller's.
-pub async fn both_ways(
+/// Copies until EOF or, once `close` resolves, until the next pause between requests. The caller is
+/// responsible for closing or resetting the sockets.
+pub async fn copy_bidirectional(
     client: &mut TcpStream,
     server: &mut TcpStream,
-    pipes: &Arc<Pipes>,
+    pipes: &Arc<PipePool>,
     close: impl Future,
-) -> End {
-    let (up, down) = (Flow::new(), Flow::new());
-    let mut pair = Pair { client, server, pipes, up, down, server_spoke_last: false };
+) -> CopyOutcome {
+    let (up, down) = (Transfer::new(), Transfer::new());
+    let mut connection = Connection { client, server, pipes, up, down, server_sent_last: false };
     tokio::select! {
         biased;
         _ = close => {}
-        end = pair.copy() => return end,
+        end = connection.copy() => return end,
     }
     // Boxed, because few connections ever get here.
-    Box::pin(pair.close()).await
+    Box::pin(connection.close()).await
 }
 
-struct Pair<'a> {
+struct Connection<'a> {
     client: &'a mut TcpStream,
     server: &'a mut TcpStream,
-    pipes: &'a Arc<Pipes>,
-    up: Flow,
-    down: Flow,
-    server_spoke_last: bool,
+    pipes: &'a Arc<PipePool>,
+    up: Transfer,
+    down: Transfer,
+    server_sent_last: bool,
 }
 
-impl Pair<'_> {
-    async fn copy(&mut self) -> End {
-        let Self { client, server, pipes, up, down, server_spoke_last } = self;
+impl Connection<'_> {
+    async fn copy(&mut self) -> CopyOutcome {
+        let Self { client, server, pipes, up, down, server_sent_last: server_spoke_last } = self;
         let mut linger = None;
         poll_fn(|cx| {
-            let there = up.poll(cx, client, server, pipes, || *server_spoke_last = false);
-            let back = down.poll(cx, server, client, pipes, || *server_spoke_last = true);
-            match (there, back) {
-                (Poll::Ready(End::Died), _) | (_, Poll::Ready(End::Died)) => Poll::Ready(End::Died),
-                (Poll::Ready(End::Closed), Poll::Ready(End::Closed)) => Poll::Ready(End::Closed),
-                // A client that never closes its side must not keep the connection.
-                (Poll::Pending, Poll::Ready(End::Closed)) => {
+            let upstream = up.poll(cx, client, server, pipes, || *server_spoke_last = false);
+            let downstream = down.poll(cx, server, client, pipes, || *server_spoke_last = true);
+            match (upstream, downstream) {
+                (Poll::Ready(CopyOutcome::Failed), _) | (_, Poll::Ready(CopyOutcome::Failed)) => {
+                    Poll::Ready(CopyOutcome::Failed)
+                }
+                (Poll::Ready(CopyOutcome::Closed), Poll::Ready(CopyOutcome::Closed)) => {
+                    Poll::Ready(CopyOutcome::Closed)
+                }
+                // Time out a client that never closes its side.
+                (Poll::Pending, Poll::Ready(CopyOutcome::Closed)) => {
                     let linger = linger.get_or_insert_with(|| Box::pin(sleep(limits::LINGER)));
-                    linger.as_mut().poll(cx).map(|()| End::Closed)
+                    linger.as_mut().poll(cx).map(|()| CopyOutcome::Closed)
                 }
                 (_, Poll::Pending) => Poll::Pending,
             }
@@ -85,32 +89,34 @@ impl Pair<'_> {
     }
 
     /// Closes the connection between requests: see [`crate::pause`].
-    async fn close(&mut self) -> End {
-        let began = Instant::now();
-        while !self.hold_until_pause(began).await {
-            if let Ok(end) = timeout(limits::RELEASE, self.copy()).await {
+    async fn close(&mut self) -> CopyOutcome {
+        let start = Instant::now();
+        while !self.hold_until_pause(start).await {
+            if let Ok(end) = timeout(limits::RELEASE_TIMEOUT, self.copy()).await {
                 return end;
             }
         }
         let Self { client, server, pipes, down, .. } = self;
-        // Reads now return what was held back, and then the end. This fails if the server has gone.
+        // After this, reads return the held-back bytes followed by EOF. It fails if the server has
+        // already disconnected.
         let _ = rustix::net::shutdown(&**server, rustix::net::Shutdown::Read);
         let end = poll_fn(|cx| down.poll(cx, server, client, pipes, || {})).await;
         // Closing with unread bytes sends a reset, which could overtake the responses.
-        let _ = timeout(limits::RELEASE, tokio::io::copy(client, &mut tokio::io::sink())).await;
+        let _ =
+            timeout(limits::RELEASE_TIMEOUT, tokio::io::copy(client, &mut tokio::io::sink())).await;
         end
     }
 
-    /// Copies only the client's bytes, and leaves the server's with the kernel. Returns false if they
-    /// have to be released before there is a pause.
-    async fn hold_until_pause(&mut self, began: Instant) -> bool {
-        let Self { client, server, pipes, up, server_spoke_last, .. } = self;
-        let (now, server_spoke_last) = (began.elapsed(), *server_spoke_last);
-        let mut activity = Activity { client_spoke: now, server_spoke: now, server_spoke_last };
+    /// Forwards the client's bytes but leaves the server's bytes in the kernel buffer. Returns
+    /// false if the server's bytes must be released before a pause is found.
+    async fn hold_until_pause(&mut self, start: Instant) -> bool {
+        let Self { client, server, pipes, up, server_sent_last: server_spoke_last, .. } = self;
+        let (now, server_sent_last) = (start.elapsed(), *server_spoke_last);
+        let mut activity = Activity { client_sent_at: now, server_sent_at: now, server_sent_last };
         let mut n_held = 0;
-        while !activity.is_pause(began.elapsed()) {
+        while !activity.is_pause(start.elapsed()) {
             let mut on_read =
-                || (activity.client_spoke, activity.server_spoke_last) = (began.elapsed(), false);
+                || (activity.client_sent_at, activity.server_sent_last) = (start.elapsed(), false);
             let requests = poll_fn(|cx| up.poll(cx, client, server, pipes, &mut on_read));
             let has_ended = timeout(limits::PAUSE_TICK, requests).await.is_ok();
             let before =
@@ -119,96 +125,97 @@ impl Pair<'_> {
                 return false;
             }
             if n_held > before {
-                (activity.server_spoke, activity.server_spoke_last) = (began.elapsed(), true);
+                (activity.server_sent_at, activity.server_sent_last) = (start.elapsed(), true);
             }
         }
         true
     }
 }
 
-/// One direction.
-struct Flow {
-    held: Held,
-    /// The last read took much: the next goes through a pipe.
+/// The state of one direction of a connection.
+struct Transfer {
+    buffered: Buffer,
+    /// The last read was large, so the next one uses a pipe.
     bulk: bool,
     stage: Stage,
 }
 
-/// What was read and not yet written.
-enum Held {
-    Nothing,
+/// Data that has been read but not yet written.
+enum Buffer {
+    Empty,
     Bytes { bytes: Box<[u8]>, written: usize },
     Piped(Pipe),
 }
 
 #[derive(Clone, Copy)]
 enum Stage {
-    Flowing,
-    /// The source has ended; the other side is told when it has all that was held.
-    Ending,
-    Ended,
+    Copying,
+    /// The source has reached EOF. The sink is shut down once the buffered data is written.
+    ShuttingDown,
+    Finished,
 }
 
-impl Flow {
+impl Transfer {
     fn new() -> Self {
-        Self { held: Held::Nothing, bulk: false, stage: Stage::Flowing }
+        Self { buffered: Buffer::Empty, bulk: false, stage: Stage::Copying }
     }
 
-    /// Ready when nothing more can flow this way.
+    /// Copies data, and returns `Ready` when this direction is finished.
     ///
-    /// A source that fails is dead. A sink that fails has closed: what it sent before is still to
-    /// be read by the other direction, which finds its end or its error at once.
+    /// A read error fails the whole connection. A write error only finishes this direction: the
+    /// sink may have sent data before it closed, and the opposite direction must still forward that
+    /// data. It then sees the EOF or error itself.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
         source: &mut TcpStream,
         sink: &mut TcpStream,
-        pipes: &Arc<Pipes>,
+        pipes: &Arc<PipePool>,
         mut on_read: impl FnMut(),
-    ) -> Poll<End> {
+    ) -> Poll<CopyOutcome> {
         loop {
-            if matches!(self.stage, Stage::Ended) {
-                return Poll::Ready(End::Closed);
+            if matches!(self.stage, Stage::Finished) {
+                return Poll::Ready(CopyOutcome::Closed);
             }
             if ready!(self.poll_flush(cx, sink)).is_err() {
-                self.end();
+                self.finish();
                 continue;
             }
-            if matches!(self.stage, Stage::Ending) {
-                // A socket whose peer has gone cannot be shut down, and need not be.
+            if matches!(self.stage, Stage::ShuttingDown) {
+                // This fails if the peer has already disconnected, which is fine.
                 let _ = ready!(Pin::new(&mut *sink).poll_shutdown(cx));
-                self.end();
+                self.finish();
                 continue;
             }
             match ready!(self.poll_fetch(cx, source, sink, pipes)) {
-                Ok(0) => self.stage = Stage::Ending,
+                Ok(0) => self.stage = Stage::ShuttingDown,
                 Ok(_) => on_read(),
-                Err(_) => return Poll::Ready(End::Died),
+                Err(_) => return Poll::Ready(CopyOutcome::Failed),
             }
         }
     }
 
-    fn end(&mut self) {
-        self.stage = Stage::Ended;
-        self.held = Held::Nothing;
+    fn finish(&mut self) {
+        self.stage = Stage::Finished;
+        self.buffered = Buffer::Empty;
     }
 
-    /// Writes what is held, all of it.
+    /// Writes all buffered data.
     fn poll_flush(&mut self, cx: &mut Context<'_>, sink: &mut TcpStream) -> Poll<io::Result<()>> {
         loop {
-            match &mut self.held {
-                Held::Nothing => return Poll::Ready(Ok(())),
-                Held::Bytes { bytes, written } => {
+            match &mut self.buffered {
+                Buffer::Empty => return Poll::Ready(Ok(())),
+                Buffer::Bytes { bytes, written } => {
                     *written += ready!(Pin::new(&mut *sink).poll_write(cx, &bytes[*written..]))?;
                     if *written == bytes.len() {
-                        self.held = Held::Nothing;
+                        self.buffered = Buffer::Empty;
                     }
                 }
-                Held::Piped(pipe) if pipe.is_empty() => return Poll::Ready(Ok(())),
-                Held::Piped(pipe) => {
+                Buffer::Piped(pipe) if pipe.is_empty() => return Poll::Ready(Ok(())),
+                Buffer::Piped(pipe) => {
                     ready!(sink.poll_write_ready(cx))?;
                     match pipe.drain(sink) {
-                        Err(e) if retries(&e) => {}
+                        Err(e) if is_retryable(&e) => {}
                         drained => drained?,
                     }
                 }
@@ -216,41 +223,42 @@ impl Flow {
         }
     }
 
-    /// Reads once; returns the number of bytes, 0 at the end. A pipe is given back before the
-    /// flow waits.
+    /// Reads once and returns the number of bytes, or 0 at EOF. Releases the pipe before returning
+    /// `Pending`.
     fn poll_fetch(
         &mut self,
         cx: &mut Context<'_>,
         source: &mut TcpStream,
         sink: &mut TcpStream,
-        pipes: &Arc<Pipes>,
+        pipes: &Arc<PipePool>,
     ) -> Poll<io::Result<usize>> {
         while self.bulk {
             let ready = source.poll_read_ready(cx);
             if ready.is_pending() {
-                self.held = Held::Nothing;
+                self.buffered = Buffer::Empty;
             }
             ready!(ready)?;
-            if matches!(self.held, Held::Nothing) {
+            if matches!(self.buffered, Buffer::Empty) {
                 let Some(pipe) = pipes.take() else { break };
-                self.held = Held::Piped(pipe);
+                self.buffered = Buffer::Piped(pipe);
             }
-            let Held::Piped(pipe) = &mut self.held else { break };
+            let Buffer::Piped(pipe) = &mut self.buffered else { break };
             match pipe.fill(source) {
-                Err(e) if retries(&e) => {}
+                Err(e) if is_retryable(&e) => {}
                 filled => {
                     self.bulk = matches!(filled, Ok(n) if n >= limits::BULK_BYTES);
                     return Poll::Ready(filled);
                 }
             }
         }
-        self.held = Held::Nothing;
-        let n = ready!(READ.with_borrow_mut(|buffer| self.poll_copy(cx, source, sink, buffer)))?;
+        self.buffered = Buffer::Empty;
+        let n =
+            ready!(READ_BUFFER.with_borrow_mut(|buffer| self.poll_copy(cx, source, sink, buffer)))?;
         self.bulk = n >= limits::BULK_BYTES;
         Poll::Ready(Ok(n))
     }
 
-    /// Reads once and writes once; holds what is left.
+    /// Reads once, writes once and buffers the remainder.
     fn poll_copy(
         &mut self,
         cx: &mut Context<'_>,
@@ -266,17 +274,17 @@ impl Flow {
         }
         let written = match Pin::new(sink).poll_write(cx, bytes) {
             Poll::Ready(Ok(written)) => written,
-            // Whether it waits or has failed, the flush finds out.
+            // `poll_flush` retries the write and handles both cases.
             Poll::Ready(Err(_)) | Poll::Pending => 0,
         };
         if written < bytes.len() {
-            self.held = Held::Bytes { bytes: bytes[written..].into(), written: 0 };
+            self.buffered = Buffer::Bytes { bytes: bytes[written..].into(), written: 0 };
         }
         Poll::Ready(Ok(bytes.len()))
     }
 }
 
-fn retries(e: &io::Error) -> bool {
+fn is_retryable(e: &io::Error) -> bool {
     matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 

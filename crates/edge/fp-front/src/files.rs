@@ -1,12 +1,12 @@
-//! Files that are replaced as a whole, and read within a limit.
+//! Atomic file replacement and size-limited reads.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// The content of a file; `None` where there is none. One that is longer than `max` bytes is cut
-/// after one byte more.
+/// Reads a file, or returns `None` if it does not exist. Reads at most `max + 1` bytes, so the
+/// caller can detect an oversized file.
 pub fn read(path: &Path, max: u64) -> io::Result<Option<Vec<u8>>> {
     let file = match File::open(path) {
         Ok(file) => file,
@@ -18,24 +18,25 @@ pub fn read(path: &Path, max: u64) -> io::Result<Option<Vec<u8>>> {
     Ok(Some(content))
 }
 
-/// Replaces a file. After `Ok` it survives a power loss; after an error it is the old one or the
-/// new one, never a part.
+/// Replaces a file atomically and durably. After an error, the file has either the old or the new
+/// content.
 pub fn replace(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
-    let new = path.with_file_name(name);
-    // A crash may have left it; what cannot be removed shows when the file is made.
-    let _ = std::fs::remove_file(&new);
+    let temp_path = path.with_file_name(name);
+    // A crash may have left this file behind. If it cannot be removed, creating it below reports an
+    // error.
+    let _ = std::fs::remove_file(&temp_path);
     let mut options = File::options();
-    let mut file = options.write(true).create_new(true).mode(mode).open(&new)?;
+    let mut file = options.write(true).create_new(true).mode(mode).open(&temp_path)?;
     file.write_all(content)?;
     file.sync_all()?;
-    std::fs::rename(&new, path)?;
-    sync_folder(path)
+    std::fs::rename(&temp_path, path)?;
+    sync_parent_dir(path)
 }
 
-/// Makes what was done to the name of a file survive a power loss.
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+/// Syncs the parent directory, so that a rename or removal of `path` survives a power loss.
+pub fn sync_parent_dir(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
     File::open(parent)?.sync_all()
 }

@@ -1,4 +1,4 @@
-//! A front from its start to its end.
+//! Starts and stops a front.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,115 +13,119 @@ use tokio::time::timeout;
 
 use crate::control::server;
 use crate::limits::{self, Limits};
-use crate::owner::{self, Ended, Owner, Parts};
+use crate::owner::{self, ExitReason, FrontState, SlotOwner};
 use crate::relay::{Relay, prepare_listener};
 use crate::slots::SlotTable;
 use crate::systemd::Notify;
 use crate::takeover::{self, Predecessor, Sockets};
-use crate::{folder, slot_file};
+use crate::{slot_file, state_dir};
 
-/// Commands that wait while one is being done.
-const COMMANDS_MAX: usize = limits::CONTROLLERS_MAX;
+/// The maximum number of queued commands.
+const COMMANDS_MAX: usize = limits::CONTROL_CLIENTS_MAX;
 
-/// How a front is run.
+/// The configuration of a front.
 #[derive(Debug)]
 pub struct FrontOptions {
-    /// The public address; port 0 takes a free one.
+    /// The public address. Port 0 selects a free port.
     pub listen: SocketAddr,
-    /// The folder of the slot file, the lock and the control socket; a missing one is made.
-    pub folder: PathBuf,
-    /// Connections at once, where file descriptors suffice ([`limits::CONNECTIONS_WANTED`]).
+    /// The directory for the slot file, the lock and the control socket. It is created if it is
+    /// missing.
+    pub dir: PathBuf,
+    /// The maximum number of concurrent connections (see [`limits::CONNECTIONS_DEFAULT`]). It is
+    /// lowered if there are not enough file descriptors.
     pub connections: u32,
-    /// How long connections may go on after the front has stopped or was replaced.
+    /// How long connections may stay open after the front is stopped or replaced.
     pub drain: Duration,
-    /// Replaces the front that runs in the folder, if one does.
+    /// Takes over from the front that is running in `dir`, if there is one.
     pub take: bool,
     /// Makes the standby live when the live slot refuses a connection.
     pub fail_over: bool,
-    /// The public socket, where the service manager passed one ([`crate::systemd::inherited`]).
+    /// The public socket, if the service manager passed one ([`crate::systemd::inherited`]).
     pub inherited: Option<std::net::TcpListener>,
-    /// Who is told that the front serves.
+    /// Where to send the readiness notification.
     pub notify: Option<Notify>,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
-    Folder(#[from] folder::Error),
+    StateDir(#[from] state_dir::Error),
     #[error(transparent)]
     SlotFile(#[from] slot_file::Error),
     #[error(transparent)]
     Takeover(#[from] takeover::Error),
-    #[error("listen on {address}")]
+    #[error("cannot listen on {address}")]
     Listen { address: SocketAddr, source: io::Error },
-    #[error("the public socket of the {from} is on {is}, not on {asked}")]
-    OtherAddress { from: &'static str, is: SocketAddr, asked: SocketAddr },
-    #[error("use the sockets")]
+    #[error("the socket inherited from the {from} is bound to {actual}, not {expected}")]
+    AddressMismatch { from: &'static str, actual: SocketAddr, expected: SocketAddr },
+    #[error("cannot set up the sockets")]
     Sockets(#[from] io::Error),
 }
 
-/// A front that serves. Dropping it leaves it to the runtime; [`Running::stop`] ends it.
-pub struct Running {
+/// A handle to a running front. Dropping it leaves the front running; use [`FrontHandle::stop`] to
+/// shut it down.
+pub struct FrontHandle {
     address: SocketAddr,
     limits: Limits,
     stop: watch::Sender<bool>,
-    owner: JoinHandle<Ended>,
+    owner: JoinHandle<ExitReason>,
 }
 
-/// A front.
+/// The entry point for starting a front.
 pub struct Front;
 
 impl Front {
-    /// Starts a front; when this returns it accepts connections and controllers.
-    pub async fn start(options: FrontOptions) -> Result<Running, Error> {
+    /// Starts a front. When this returns, the front is accepting connections and control clients.
+    pub async fn start(options: FrontOptions) -> Result<FrontHandle, Error> {
         let limits = Limits::raise(options.connections);
-        let (alarm, alarms) = mpsc::channel(limits::ALARMS_MAX);
-        let (alarm, alarms) = options.fail_over.then_some((alarm, alarms)).unzip();
-        let relay = Relay::new(limits, alarm);
+        let (slot_down_tx, slot_down_rx) = mpsc::channel(limits::SLOT_DOWN_REPORTS_MAX);
+        let (slot_down_tx, slot_down_rx) =
+            options.fail_over.then_some((slot_down_tx, slot_down_rx)).unzip();
+        let relay = Relay::new(limits, slot_down_tx);
         let (halt, halted) = watch::channel(false);
         let (sockets, predecessor) = acquire(&options).await?;
-        let table = slot_file::read(&options.folder)?.unwrap_or_default();
-        let (listener, address) = public(&sockets, &options, predecessor.is_some())?;
+        let table = slot_file::read(&options.dir)?.unwrap_or_default();
+        let (listener, address) = public_listener(&sockets, &options, predecessor.is_some())?;
         let control = UnixListener::from_std(sockets.control.try_clone()?.into())?;
-        let gauges = owner::publish_first(&relay, &table);
-        let accepting = tokio::spawn(relay.clone().accept(listener, halted.clone()));
+        let trackers = owner::publish_initial(&relay, &table);
+        let accept_task = tokio::spawn(relay.clone().accept(listener, halted.clone()));
         if let Some(predecessor) = predecessor
-            && let Err(error) = predecessor.serving().await
+            && let Err(error) = predecessor.confirm_serving().await
         {
             halt.send_replace(true);
-            // What came to this front meanwhile is not cut off.
+            // Let the connections that this front has already accepted finish.
             let _ = timeout(options.drain, relay.drained()).await;
             return Err(error.into());
         }
-        let (commands, asked) = mpsc::channel(COMMANDS_MAX);
-        let answering = tokio::spawn(server::serve(control, commands, halted));
+        let (commands, command_rx) = mpsc::channel(COMMANDS_MAX);
+        let control_task = tokio::spawn(server::serve(control, commands, halted));
         if let Some(notify) = &options.notify
             && let Err(error) = notify.ready(&sockets.public)
         {
-            tracing::warn!(%error, "tell the service manager");
+            tracing::warn!(%error, "cannot notify the service manager");
         }
-        report(address, &limits, options.connections, &table);
+        log_startup(address, &limits, options.connections, &table);
         let (stop, stopping) = watch::channel(false);
-        let owner = Owner::new(Parts {
-            folder: options.folder,
+        let owner = SlotOwner::new(FrontState {
+            dir: options.dir,
             table,
-            gauges,
+            trackers,
             relay,
             sockets,
             listen: address,
-            connections_wanted: options.connections,
-            alarms,
+            requested_connections: options.connections,
+            slot_down_rx,
             drain: options.drain,
-            tasks: [accepting, answering],
+            tasks: [accept_task, control_task],
             halt,
         });
-        let owner = tokio::spawn(owner.run(asked, stopping));
-        Ok(Running { address, limits, stop, owner })
+        let owner = tokio::spawn(owner.run(command_rx, stopping));
+        Ok(FrontHandle { address, limits, stop, owner })
     }
 }
 
-impl Running {
-    /// The public address, with its real port.
+impl FrontHandle {
+    /// Returns the public address, with the port that was actually bound.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
@@ -130,98 +134,104 @@ impl Running {
         self.limits
     }
 
-    /// Waits until the front has ended, which it does by itself only after a hand-over.
-    pub async fn ended(&mut self) -> Ended {
+    /// Waits for the front to exit. Unless it is stopped, that only happens after a handover.
+    pub async fn wait(&mut self) -> ExitReason {
         match (&mut self.owner).await {
-            Ok(ended) => ended,
+            Ok(reason) => reason,
             Err(e) if e.is_panic() => std::panic::resume_unwind(e.into_panic()),
-            Err(_) => Ended::Stopped,
+            Err(_) => ExitReason::Stopped,
         }
     }
 
-    /// Stops accepting, lets connections go on for the time of [`FrontOptions::drain`], resets
-    /// what is left.
-    pub async fn stop(mut self) -> Ended {
+    /// Stops accepting, waits up to [`FrontOptions::drain`] for connections to close, and then
+    /// resets the remaining ones.
+    pub async fn stop(mut self) -> ExitReason {
         self.stop.send_replace(true);
-        self.ended().await
+        self.wait().await
     }
 }
 
-/// Runs a front until `stop` is ready or another front has replaced it: what `ferroplane front`
-/// does. Signals are the caller's.
-pub async fn run(options: FrontOptions, stop: impl Future<Output = ()>) -> Result<Ended, Error> {
+/// Runs a front until `stop` resolves or another front replaces it. This implements `ferroplane
+/// front`. The caller handles signals.
+pub async fn run(
+    options: FrontOptions,
+    stop: impl Future<Output = ()>,
+) -> Result<ExitReason, Error> {
     let mut running = Front::start(options).await?;
     tokio::select! {
-        ended = running.ended() => return Ok(ended),
+        ended = running.wait() => return Ok(ended),
         () = stop => {}
     }
     Ok(running.stop().await)
 }
 
-/// The lock, the control socket and the public socket: new ones, or those of the front that runs.
+/// Acquires the lock, the control socket and the public socket, either by creating them or by
+/// taking them from the running front.
 async fn acquire(options: &FrontOptions) -> Result<(Sockets, Option<Predecessor>), Error> {
-    let lock = match folder::lock(&options.folder) {
-        Err(folder::Error::Locked { .. }) if options.take => {
-            let (sockets, predecessor) = takeover::take(&options.folder).await?;
+    let lock = match state_dir::lock(&options.dir) {
+        Err(state_dir::Error::Locked { .. }) if options.take => {
+            let (sockets, predecessor) = takeover::take(&options.dir).await?;
             return Ok((sockets, Some(predecessor)));
         }
         lock => lock?,
     };
-    // A file that cannot be used is told before anything is bound.
-    slot_file::read(&options.folder)?;
+    // Report an invalid slot file before binding anything.
+    slot_file::read(&options.dir)?;
     let public = match &options.inherited {
         Some(passed) => passed.try_clone()?.into(),
         None => bind(options.listen)?,
     };
-    let control = folder::bind_control(&options.folder)?.into();
+    let control = state_dir::bind_control(&options.dir)?.into();
     Ok((Sockets { public, control, lock }, None))
 }
 
 fn bind(address: SocketAddr) -> Result<OwnedFd, Error> {
-    let bound = || {
+    let try_bind = || {
         let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         socket.listen(limits::BACKLOG)?.into_std()
     };
-    bound().map(OwnedFd::from).map_err(|source| Error::Listen { address, source })
+    try_bind().map(OwnedFd::from).map_err(|source| Error::Listen { address, source })
 }
 
-/// The public socket for the runtime, if it is the one that was asked for.
-fn public(
+/// Converts the public socket into a Tokio listener. Fails if it is not bound to the configured
+/// address.
+fn public_listener(
     sockets: &Sockets,
     options: &FrontOptions,
     taken: bool,
 ) -> Result<(TcpListener, SocketAddr), Error> {
     let listener = std::net::TcpListener::from(sockets.public.try_clone()?);
-    let (is, asked) = (listener.local_addr()?, options.listen);
-    if is.ip() != asked.ip() || (asked.port() != 0 && is.port() != asked.port()) {
+    let (actual, expected) = (listener.local_addr()?, options.listen);
+    if actual.ip() != expected.ip() || (expected.port() != 0 && actual.port() != expected.port()) {
         if let Some(notify) = options.notify.as_ref().filter(|_| !taken) {
-            // The address has been changed. The next start binds it.
+            // The configured address has changed. Drop the stored socket, so that the next start
+            // binds the new address.
             notify.forget_socket()?;
         }
-        let from = if taken { "front that runs" } else { "service manager" };
-        return Err(Error::OtherAddress { from, is, asked });
+        let from = if taken { "running front" } else { "service manager" };
+        return Err(Error::AddressMismatch { from, actual, expected });
     }
     listener.set_nonblocking(true)?;
     prepare_listener(&listener)?;
-    Ok((TcpListener::from_std(listener)?, is))
+    Ok((TcpListener::from_std(listener)?, actual))
 }
 
-fn report(address: SocketAddr, limits: &Limits, wanted: u32, table: &SlotTable) {
+fn log_startup(address: SocketAddr, limits: &Limits, wanted: u32, table: &SlotTable) {
     let live = table.active().map_or("none", |slot| slot.as_str());
-    tracing::info!(%address, live, connections = limits.connections, "the front serves");
+    tracing::info!(%address, live, connections = limits.connections, "the front is serving");
     if limits.connections < wanted {
         tracing::warn!(
             connections = limits.connections,
             wanted,
             descriptors = limits.descriptors,
-            "too few file descriptors for the connections that are wanted"
+            "connection limit lowered: not enough file descriptors"
         );
     }
 }
 
 /// The slot table of a folder whose front does not run.
-pub fn read_slots(folder: &Path) -> Result<Option<SlotTable>, Error> {
-    Ok(slot_file::read(folder)?)
+pub fn read_slots(dir: &Path) -> Result<Option<SlotTable>, Error> {
+    Ok(slot_file::read(dir)?)
 }

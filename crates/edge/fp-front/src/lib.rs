@@ -1,16 +1,18 @@
-//! The front of a blue/green pair: it owns the public address and copies bytes to the live slot.
+//! The front of a blue/green deployment: a TCP proxy that owns the public address and forwards
+//! connections to the live slot.
 //!
-//! Whoever rolls speaks to it over a Unix socket ([`control`]); it keeps which slot is live in a
-//! file, and serves on while nobody controls it. A new front takes the sockets of a running one
-//! without a refused connection.
+//! A roll controls the front over a Unix socket ([`control`]). The front records the live slot in a
+//! file and keeps serving when no control client is connected. A new front can take over the
+//! sockets of a running one without refusing any connection.
 //!
-//! Invariant: the slot file says what is live before any connection goes there.
-//! Deliberately absent: HTTP, TLS, what runs in a slot, whether it is well. The crate is for Linux.
+//! Invariant: a slot is recorded as live in the slot file before it receives any connection.
+//!
+//! The front does not handle HTTP or TLS, and it does not manage or health-check the slots'
+//! processes. This crate only supports Linux.
 
 pub mod control;
 mod copy;
 pub mod files;
-mod folder;
 mod front;
 pub mod limits;
 mod owner;
@@ -19,11 +21,12 @@ mod pipes;
 mod relay;
 mod slot_file;
 mod slots;
+mod state_dir;
 pub mod systemd;
 mod takeover;
 
-pub use folder::socket_path;
-pub use front::{Error, Front, FrontOptions, Running, read_slots, run};
-pub use owner::Ended;
+pub use front::{Error, Front, FrontHandle, FrontOptions, read_slots, run};
+pub use owner::ExitReason;
 pub use slot_file::NAME as SLOT_FILE_NAME;
-pub use slots::{Kind, Refused, Slot, SlotName, SlotTable};
+pub use slots::{ServerKind, Slot, SlotError, SlotName, SlotTable};
+pub use state_dir::socket_path;

@@ -1,130 +1,134 @@
-//! Every limit of the front, and how the connection limit follows from the file descriptors.
+//! The front's limits and timeouts, including the connection limit derived from the file descriptor
+//! limit.
 
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Connections that a front wants to carry at once.
-pub const CONNECTIONS_WANTED: u32 = 20_000;
-/// Connections that the kernel holds for the front (`net.core.somaxconn` may lower it).
+/// The default limit on concurrent connections.
+pub const CONNECTIONS_DEFAULT: u32 = 20_000;
+/// The length of the public socket's accept queue. `net.core.somaxconn` may lower it.
 pub const BACKLOG: u32 = 4096;
-/// From the accepted connection to the slot's answer. A slot on this host whose accept queue is
-/// full answers a repeated SYN after one or three seconds.
+/// The timeout for connecting to a slot. If the slot's accept queue is full, the kernel retransmits
+/// the SYN after one and three seconds.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Slots that one connection tries because the live one changes before it is connected.
+/// The maximum number of attempts per connection when the live slot keeps changing during the
+/// connect.
 pub const CONNECT_TRIES: usize = 5;
-/// What the standby may take to accept a connection when the live slot has refused one.
+/// The timeout for the test connection to the standby before a failover.
 pub const FAIL_OVER_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long a connection that the live slot refused waits for another to become live: the time
-/// above, and that of the slot file.
+/// How long a connection waits for a failover after the live slot refused it. This covers
+/// [`FAIL_OVER_TIMEOUT`] plus writing the slot file.
 pub const FAIL_OVER_WAIT: Duration = Duration::from_secs(1);
-/// Refused connections are logged once in this time.
+/// Refused connections are logged at most once per period of this length.
 pub const REFUSAL_LOG_SECS: u64 = 10;
-/// Words of dead slots that wait. One is enough; what finds no room is the same word again.
-pub const ALARMS_MAX: usize = 1;
-/// A peer that is silent this long is asked whether it is there, then every [`KEEPALIVE_INTERVAL`];
-/// one that misses [`KEEPALIVE_PROBES`] is gone.
+/// The maximum number of queued reports that the live slot is down. One is enough, because further
+/// reports are duplicates.
+pub const SLOT_DOWN_REPORTS_MAX: usize = 1;
+/// The idle time before the first TCP keepalive probe. Probes repeat every [`KEEPALIVE_INTERVAL`],
+/// and the connection is dropped after [`KEEPALIVE_PROBES`] failures.
 pub const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 pub const KEEPALIVE_PROBES: u32 = 4;
 /// How long a client may keep its side open after the slot has closed the other.
 pub const LINGER: Duration = Duration::from_secs(2);
-/// How long a client may leave data unread. Its slot has given up on it by then.
+/// How long a client may leave data unread. By then the slot has timed out the client anyway.
 pub const UNREAD_MILLIS_MAX: u32 = 120_000;
-/// How often a connection that is to close is checked for a pause.
+/// How often a closing connection is checked for a pause.
 pub const PAUSE_TICK: Duration = Duration::from_millis(2);
-/// How much of a slot's bytes is held back meanwhile. More could fill a window, and a server that
-/// cannot send would look like one that has finished.
+/// The maximum number of response bytes held back while waiting for a pause. More could fill the
+/// receive window, and a blocked server would look as if it had finished sending.
 pub const HELD_BYTES_MAX: u64 = 48 << 10;
-/// How long a client gets to take what was held back.
-pub const RELEASE: Duration = Duration::from_millis(50);
-/// Bytes that one read takes at most.
+/// How long a client has to read the held-back bytes.
+pub const RELEASE_TIMEOUT: Duration = Duration::from_millis(50);
+/// The maximum size of a single read.
 pub const READ_BYTES: usize = 64 << 10;
-/// A read of this many bytes makes a flow a bulk flow, which goes through a pipe; a smaller one
-/// ends that.
+/// A read of at least this size switches a transfer to a pipe. A smaller read switches it back.
 pub const BULK_BYTES: usize = 16 << 10;
-/// What a pipe is asked to hold.
+/// The requested capacity of a pipe.
 pub const PIPE_BYTES: usize = 256 << 10;
-/// Pipes at once: of 64 pages each they are what an unprivileged user may have
-/// (`fs.pipe-user-pages-soft`). A bulk flow that gets none is copied.
+/// The maximum number of pipes. At 64 pages each, this is the allowance of an unprivileged user
+/// (`fs.pipe-user-pages-soft`). Bulk transfers fall back to copying when no pipe is available.
 pub const PIPES_MAX: usize = 256;
-/// Empty pipes that are kept for the next bulk flow.
+/// The maximum number of empty pipes kept for reuse.
 pub const PIPES_IDLE_MAX: usize = 32;
-/// How long the front waits before it accepts again after the kernel could not give a connection.
-pub const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
-/// Slots in a table.
+/// The delay before retrying a failed `accept`.
+pub const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(20);
+/// The maximum number of slots in the slot table.
 pub const SLOTS_MAX: usize = 16;
-/// Bytes of a slot's name.
+/// The maximum length of a slot name.
 pub const SLOT_NAME_BYTES_MAX: usize = 63;
-/// Bytes of each other fact about a slot.
-pub const SLOT_FACT_BYTES_MAX: usize = 4096;
-/// Bytes of a slot file: sixteen slots with the longest facts fit.
+/// The maximum length of a slot's other text fields.
+pub const SLOT_FIELD_BYTES_MAX: usize = 4096;
+/// The maximum size of the slot file. It fits sixteen slots with fields of maximum length.
 pub const SLOT_FILE_BYTES_MAX: u64 = 512 << 10;
-/// Bytes of a control request, its newline included.
+/// The maximum size of a control request, including the newline.
 pub const REQUEST_BYTES_MAX: usize = 32 << 10;
-/// Bytes of a control answer, its newline included.
-pub const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Control connections at once; others wait in the socket's queue.
-pub const CONTROLLERS_MAX: usize = 16;
-/// Controllers that the kernel holds besides.
+/// The maximum size of a control response, including the newline.
+pub const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// The maximum number of concurrent control connections. Others wait in the accept queue.
+pub const CONTROL_CLIENTS_MAX: usize = 16;
+/// The length of the control socket's accept queue.
 pub const CONTROL_BACKLOG: i32 = 128;
-/// How long a client waits before it tries again to get into that queue, or asks the front that
-/// has replaced the one it asked.
-pub const CONTROL_PAUSE: Duration = Duration::from_millis(20);
-/// A controller that asks nothing for this long is let go.
+/// The delay before a control client retries because the accept queue is full or the front is being
+/// replaced.
+pub const CONTROL_RETRY_DELAY: Duration = Duration::from_millis(20);
+/// A control client that is idle for this long is disconnected.
 pub const CONTROL_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often a client asks when fronts that are being replaced answer.
+/// The maximum number of times a control client sends a request while the front is being replaced.
 pub const CONTROL_TRIES: usize = 5;
-/// What a client waits for an answer.
-pub const CONTROL_ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
-/// From the moment a new front has the sockets until it must serve; else the old one goes on.
-pub const TAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The longest deadline of a drain.
+/// How long a control client waits for a response.
+pub const CONTROL_RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a new front has to start serving after it receives the sockets. After that, the old
+/// front cancels the handover.
+pub const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The upper bound for a drain deadline.
 pub const DRAIN_DEADLINE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long connections that were reset may take to end.
+/// How long to wait for connection tasks to exit after a reset.
 pub const RESET_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Descriptors of one connection: the client's and the slot's.
+/// Each connection uses one descriptor for the client and one for the slot.
 const CONNECTION_DESCRIPTORS: u64 = 2;
-/// Descriptors for files, the control socket, the runtime.
+/// Descriptors reserved for files, the control socket and the runtime.
 const OTHER_DESCRIPTORS: u64 = 64;
 
-/// What one process may carry.
+/// The effective limits of this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// File descriptors that the process may have.
+    /// The file descriptor limit.
     pub descriptors: u64,
-    /// Connections at once; others wait in the accept queue.
+    /// The maximum number of concurrent connections. Others wait in the accept queue.
     pub connections: u32,
-    /// Pipes at once.
+    /// The maximum number of pipes.
     pub pipes: usize,
 }
 
 impl Limits {
-    /// Four fifths of the descriptors are for connections, the rest for pipes and files.
-    pub fn of(descriptors: u64, connections_wanted: u32) -> Self {
+    /// Assigns up to four fifths of the descriptors to connections, and the rest to pipes and
+    /// files.
+    pub fn from_descriptors(descriptors: u64, requested_connections: u32) -> Self {
         let affordable = descriptors / 5 * 4 / CONNECTION_DESCRIPTORS;
-        let connections = u64::from(connections_wanted).min(affordable).max(1);
-        let left = descriptors
+        let connections = u64::from(requested_connections).min(affordable).max(1);
+        let remaining = descriptors
             .saturating_sub(connections * CONNECTION_DESCRIPTORS)
             .saturating_sub(OTHER_DESCRIPTORS);
         Self {
             descriptors,
-            connections: u32::try_from(connections).unwrap_or(connections_wanted),
-            pipes: usize::try_from(left / 2).unwrap_or(PIPES_MAX).min(PIPES_MAX),
+            connections: u32::try_from(connections).unwrap_or(requested_connections),
+            pipes: usize::try_from(remaining / 2).unwrap_or(PIPES_MAX).min(PIPES_MAX),
         }
     }
 
-    /// Raises the soft limit of descriptors to the hard one; where that is refused the soft one
-    /// counts.
-    pub fn raise(connections_wanted: u32) -> Self {
-        let at = getrlimit(Resource::Nofile);
-        let raised = Rlimit { current: at.maximum, maximum: at.maximum };
+    /// Raises the soft descriptor limit to the hard limit and derives the other limits from it.
+    /// Uses the current soft limit if it cannot be raised.
+    pub fn raise(requested_connections: u32) -> Self {
+        let rlimit = getrlimit(Resource::Nofile);
+        let raised = Rlimit { current: rlimit.maximum, maximum: rlimit.maximum };
         let current = match setrlimit(Resource::Nofile, raised) {
-            Ok(()) => at.maximum,
-            Err(_) => at.current,
+            Ok(()) => rlimit.maximum,
+            Err(_) => rlimit.current,
         };
-        Self::of(current.unwrap_or(u64::MAX), connections_wanted)
+        Self::from_descriptors(current.unwrap_or(u64::MAX), requested_connections)
     }
 }
 
@@ -134,10 +138,10 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn connections_follow_from_descriptors() {
+    fn derives_limits_from_descriptors() {
         let mut out = String::new();
         for descriptors in [0, 256, 1024, 20_000, 50_000, 1 << 20, u64::MAX] {
-            let limits = Limits::of(descriptors, CONNECTIONS_WANTED);
+            let limits = Limits::from_descriptors(descriptors, CONNECTIONS_DEFAULT);
             out += &format!("{descriptors}: {} and {}\n", limits.connections, limits.pipes);
         }
         expect![[r#"

@@ -1,5 +1,5 @@
-//! The task that owns the slots: it alone changes the table, its file and what is live, one command
-//! after the other, and it ends the front.
+//! The task that owns the slot table. Only this task changes the table, the slot file and the live
+//! slot, and it handles one command at a time. It also shuts the front down.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,153 +12,160 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::control::server::{Command, Offer};
-use crate::control::{Code, Connections, Fault, Request, SlotFacts, SlotStatus, Status};
-use crate::relay::{Gauge, Relay, Target, dial};
+use crate::control::server::{Command, SocketOffer};
+use crate::control::{
+    ConnectionStats, ControlError, ErrorCode, FrontStatus, Request, SlotSpec, SlotStatus,
+};
+use crate::relay::{ConnectionTracker, LiveSlot, Relay, dial};
 use crate::slots::{Slot, SlotName, SlotTable};
 use crate::takeover::Sockets;
-use crate::{folder, limits, slot_file};
+use crate::{limits, slot_file, state_dir};
 
-/// The connections of each slot.
-pub type Gauges = BTreeMap<SlotName, Arc<Gauge>>;
+/// The connection tracker of each slot.
+pub type Trackers = BTreeMap<SlotName, Arc<ConnectionTracker>>;
 
-/// What a front is made of once it accepts.
-pub struct Parts {
-    pub folder: PathBuf,
+/// The state and resources of a running front.
+pub struct FrontState {
+    pub dir: PathBuf,
     pub table: SlotTable,
-    pub gauges: Gauges,
+    pub trackers: Trackers,
     pub relay: Arc<Relay>,
     pub sockets: Sockets,
     pub listen: SocketAddr,
-    pub connections_wanted: u32,
-    /// Slots that were live and refused a connection; `None` where the standby waits to be asked
-    /// for.
-    pub alarms: Option<mpsc::Receiver<SlotName>>,
+    pub requested_connections: u32,
+    /// Receives the name of the live slot when it refuses a connection. `None` if automatic
+    /// failover is disabled.
+    pub slot_down_rx: Option<mpsc::Receiver<SlotName>>,
     pub drain: Duration,
-    /// Those that accept connections and controllers; they end when `halt` says so.
+    /// The accept loops for the public and control sockets. They exit when `halt` is set.
     pub tasks: [JoinHandle<()>; 2],
     pub halt: watch::Sender<bool>,
 }
 
-pub struct Owner {
-    parts: Parts,
-    /// Slots that are drained, and when what is left of their connections is reset.
+pub struct SlotOwner {
+    state: FrontState,
+    /// The draining slots, each with an optional deadline for resetting its remaining connections.
     drains: BTreeMap<SlotName, Option<Instant>>,
 }
 
-/// Sends new connections where a table that was read says.
-pub fn publish_first(relay: &Relay, table: &SlotTable) -> Gauges {
-    let mut gauges = Gauges::new();
-    publish(relay, table, &mut gauges);
-    gauges
+/// Routes new connections to the live slot of the table loaded at startup.
+pub fn publish_initial(relay: &Relay, table: &SlotTable) -> Trackers {
+    let mut trackers = Trackers::new();
+    publish(relay, table, &mut trackers);
+    trackers
 }
 
-fn publish(relay: &Relay, table: &SlotTable, gauges: &mut Gauges) {
+fn publish(relay: &Relay, table: &SlotTable, trackers: &mut Trackers) {
     for slot in table.slots().keys() {
-        gauges.entry(slot.clone()).or_default();
+        trackers.entry(slot.clone()).or_default();
     }
     let target = table.active().and_then(|slot| {
         let address = table.slots().get(slot)?.address;
-        Some((slot, address, gauges.get(slot)?.clone()))
+        Some((slot, address, trackers.get(slot)?.clone()))
     });
     relay.live.send_if_modified(|live| {
         let same = match (&target, live.as_ref()) {
-            (Some((slot, address, _)), Some(at)) => at.slot == **slot && at.address == *address,
+            (Some((slot, address, _)), Some(current)) => {
+                current.slot == **slot && current.address == *address
+            }
             (None, None) => true,
             _ => false,
         };
         if !same {
-            *live = target.map(|(slot, address, gauge)| {
-                Arc::new(Target { slot: slot.clone(), address, gauge })
+            *live = target.map(|(slot, address, tracker)| {
+                Arc::new(LiveSlot { slot: slot.clone(), address, tracker })
             });
         }
         !same
     });
 }
 
-impl Owner {
-    pub fn new(parts: Parts) -> Self {
-        Self { parts, drains: BTreeMap::new() }
+impl SlotOwner {
+    pub fn new(state: FrontState) -> Self {
+        Self { state, drains: BTreeMap::new() }
     }
 
-    /// Serves commands until it is stopped or has handed over, then ends the front.
+    /// Handles commands until the front is stopped or has handed over, then shuts it down.
     pub async fn run(
         mut self,
         mut commands: mpsc::Receiver<Command>,
         mut stop: watch::Receiver<bool>,
-    ) -> Ended {
-        let ended = loop {
-            let due = self.drains.values().flatten().min().copied();
-            let alarm = async {
-                match &mut self.parts.alarms {
-                    Some(alarms) => alarms.recv().await,
+    ) -> ExitReason {
+        let reason = loop {
+            let next_deadline = self.drains.values().flatten().min().copied();
+            let slot_down = async {
+                match &mut self.state.slot_down_rx {
+                    Some(slot_down_rx) => slot_down_rx.recv().await,
                     None => None,
                 }
             };
             let command = tokio::select! {
                 biased;
-                // Without anybody left who could stop it, a front serves on.
-                Ok(_) = stop.wait_for(|stop| *stop) => break Ended::Stopped,
-                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                    self.reset_due();
+                // If the handle was dropped, this branch is disabled and the front keeps serving.
+                Ok(_) = stop.wait_for(|stop| *stop) => break ExitReason::Stopped,
+                () = sleep_until(next_deadline.unwrap_or_else(Instant::now)), if next_deadline.is_some() => {
+                    self.reset_expired_drains();
                     continue;
                 }
                 Some(command) = commands.recv() => command,
-                Some(slot) = alarm => Command::Dead { slot },
-                else => break Ended::Stopped,
+                Some(slot) = slot_down => Command::SlotDown { slot },
+                else => break ExitReason::Stopped,
             };
             match command {
-                Command::Do { request, reply } => {
+                Command::Apply { request, reply } => {
                     let outcome = self.apply(request).await;
-                    // A controller that went away does not take back what it asked for.
+                    // The change stays in effect even if the client has disconnected.
                     let _ = reply.send(outcome.map(|()| self.status()));
                 }
-                Command::Dead { slot } => self.fail_over(&slot).await,
+                Command::SlotDown { slot } => self.fail_over(&slot).await,
                 Command::Take { reply } => {
                     if self.hand_over(reply).await {
-                        break Ended::HandedOver;
+                        break ExitReason::HandedOver;
                     }
                 }
             }
         };
-        // Reply to pending requests that this front has shut down.
+        // This makes pending requests fail with "the front is shutting down".
         drop(commands);
-        self.end(ended).await
+        self.shut_down(reason).await
     }
 
-    async fn apply(&mut self, request: Request) -> Result<(), Fault> {
+    async fn apply(&mut self, request: Request) -> Result<(), ControlError> {
         match request {
             Request::Status {} => Ok(()),
-            // A front comes to this only by `Command::Take`.
-            Request::Take {} => Err(Fault::new(Code::Malformed, "take is no change")),
-            Request::Set(SlotFacts { slot, address, kind, binary, store, invocation_id }) => {
-                if address == self.parts.listen {
-                    // Every connection would come back as a new one, until there are no more.
+            // The control server sends this request as `Command::Take` instead.
+            Request::Take {} => {
+                Err(ControlError::new(ErrorCode::Malformed, "unexpected take request"))
+            }
+            Request::Set(SlotSpec { slot, address, kind, binary, store, invocation_id }) => {
+                if address == self.state.listen {
+                    // The front would connect to itself in a loop until it reached the connection
+                    // limit.
                     let message = format!("{address} is the front's own address");
-                    return Err(Fault::new(Code::Invalid, message));
+                    return Err(ControlError::new(ErrorCode::Invalid, message));
                 }
-                let facts = Slot { kind, address, binary, store, invocation_id };
-                self.change(self.parts.table.with_slot(&slot, facts)?).await?;
+                let spec = Slot { kind, address, binary, store, invocation_id };
+                self.commit_table(self.state.table.with_slot(&slot, spec)?).await?;
                 self.drains.remove(&slot);
                 Ok(())
             }
             Request::Flip { slot } => {
-                self.change(self.parts.table.with_active(&slot)?).await?;
+                self.commit_table(self.state.table.with_active(&slot)?).await?;
                 self.drains.remove(&slot);
                 Ok(())
             }
             Request::Standby { slot } => {
-                self.change(self.parts.table.with_standby(&slot)?).await?;
+                self.commit_table(self.state.table.with_standby(&slot)?).await?;
                 self.drains.remove(&slot);
                 Ok(())
             }
             Request::Close { slot } => {
-                self.change(self.parts.table.without_standby(&slot)?).await?;
-                self.parts.gauges.get(&slot).into_iter().for_each(|gauge| gauge.close());
+                self.commit_table(self.state.table.without_standby(&slot)?).await?;
+                self.state.trackers.get(&slot).into_iter().for_each(|tracker| tracker.close());
                 Ok(())
             }
             Request::Drain { slot, deadline_secs } => {
-                self.change(self.parts.table.without_standby(&slot)?).await?;
+                self.commit_table(self.state.table.without_standby(&slot)?).await?;
                 let deadline = deadline_secs.map(|secs| {
                     let wait = Duration::from_secs(secs.into()).min(limits::DRAIN_DEADLINE_MAX);
                     Instant::now() + wait
@@ -169,68 +176,70 @@ impl Owner {
         }
     }
 
-    /// The file first: after a crash at any point new connections go where the file says, and no
-    /// connection has gone where it does not.
-    async fn change(&mut self, table: SlotTable) -> Result<(), Fault> {
-        if table == self.parts.table {
+    /// Replaces the slot table. The file is written before routing changes, so even after a crash,
+    /// no connection has gone to a slot that the file never recorded as live.
+    async fn commit_table(&mut self, table: SlotTable) -> Result<(), ControlError> {
+        if table == self.state.table {
             return Ok(());
         }
-        let folder = self.parts.folder.clone();
+        let dir = self.state.dir.clone();
         let (written, table) = tokio::task::spawn_blocking(move || {
-            let written = slot_file::write(&folder, &table);
+            let written = slot_file::write(&dir, &table);
             (written, table)
         })
         .await
-        .map_err(|e| Fault::new(Code::SlotFile, e.to_string()))?;
+        .map_err(|e| ControlError::new(ErrorCode::SlotFile, e.to_string()))?;
         if let Err(error) = written {
             let cause = std::error::Error::source(&error).map(|e| format!(": {e}"));
-            tracing::error!(%error, cause, "the slots stay as they are");
+            tracing::error!(%error, cause, "cannot write the slot file; the slots are unchanged");
             let message = format!("{error}{}", cause.unwrap_or_default());
-            return Err(Fault::new(Code::SlotFile, message));
+            return Err(ControlError::new(ErrorCode::SlotFile, message));
         }
-        let before = self.parts.table.active().cloned();
-        self.parts.table = table;
-        publish(&self.parts.relay, &self.parts.table, &mut self.parts.gauges);
-        if before.as_ref() != self.parts.table.active() {
-            let live = self.parts.table.active().map_or("none", SlotName::as_str);
-            tracing::info!(live, generation = self.parts.table.generation(), "flipped");
+        let before = self.state.table.active().cloned();
+        self.state.table = table;
+        publish(&self.state.relay, &self.state.table, &mut self.state.trackers);
+        if before.as_ref() != self.state.table.active() {
+            let live = self.state.table.active().map_or("none", SlotName::as_str);
+            tracing::info!(live, generation = self.state.table.generation(), "flipped");
         }
         Ok(())
     }
 
-    /// Makes the standby live in place of a slot that refuses connections, if it accepts them.
+    /// Makes the standby live in place of `dead`, provided that the standby accepts connections.
     async fn fail_over(&mut self, dead: &SlotName) {
-        let Some((standby, address)) = self.parts.table.instead_of(dead) else { return };
+        let Some((standby, address)) = self.state.table.failover_for(dead) else { return };
         let standby = standby.clone();
         if !matches!(timeout(limits::FAIL_OVER_TIMEOUT, dial(address)).await, Ok(Ok(_))) {
-            tracing::debug!(%dead, %standby, "the live slot refuses, and so does the standby");
+            tracing::debug!(%dead, %standby, "neither the live slot nor the standby accepts connections");
             return;
         }
-        let changed = match self.parts.table.with_active(&standby) {
-            Ok(table) => self.change(table).await.map_err(|fault| fault.message),
-            Err(refused) => Err(refused.to_string()),
+        let changed = match self.state.table.with_active(&standby) {
+            Ok(table) => self.commit_table(table).await.map_err(|failure| failure.message),
+            Err(rejection) => Err(rejection.to_string()),
         };
         match changed {
-            Ok(()) => tracing::warn!(%dead, live = %standby, "the live slot refused: failed over"),
-            Err(error) => tracing::error!(%dead, %standby, error, "fail over"),
+            Ok(()) => {
+                tracing::warn!(%dead, live = %standby, "the live slot refused a connection; failed over to the standby")
+            }
+            Err(error) => tracing::error!(%dead, %standby, error, "failover failed"),
         }
     }
 
-    fn reset_due(&mut self) {
+    fn reset_expired_drains(&mut self) {
         let now = Instant::now();
         for (slot, deadline) in &mut self.drains {
             if deadline.is_some_and(|at| at <= now) {
                 *deadline = None;
-                if let Some(gauge) = self.parts.gauges.get(slot) {
-                    tracing::info!(%slot, open = gauge.n_open(), "reset what is left of a slot");
-                    gauge.reset();
+                if let Some(tracker) = self.state.trackers.get(slot) {
+                    tracing::info!(%slot, open = tracker.n_open(), "drain deadline reached; resetting the slot's remaining connections");
+                    tracker.reset();
                 }
             }
         }
     }
 
-    fn status(&self) -> Status {
-        let Parts { table, relay, .. } = &self.parts;
+    fn status(&self) -> FrontStatus {
+        let FrontState { table, relay, .. } = &self.state;
         let slots = table.slots().iter().map(|(name, slot)| {
             let status = SlotStatus {
                 address: slot.address,
@@ -238,7 +247,7 @@ impl Owner {
                 binary: slot.binary.clone(),
                 store: slot.store.clone(),
                 invocation_id: slot.invocation_id.clone(),
-                open: self.parts.gauges.get(name).map_or(0, |gauge| gauge.n_open()),
+                open: self.state.trackers.get(name).map_or(0, |tracker| tracker.n_open()),
                 draining: self.drains.contains_key(name),
                 deadline_seconds: self
                     .drains
@@ -249,17 +258,17 @@ impl Owner {
             };
             (name.clone(), status)
         });
-        Status {
-            listen: self.parts.listen,
+        FrontStatus {
+            listen: self.state.listen,
             live: table.active().cloned(),
             standby: table.standby().cloned(),
-            fail_over: self.parts.alarms.is_some(),
+            fail_over: self.state.slot_down_rx.is_some(),
             generation: table.generation(),
             uptime_seconds: relay.started.elapsed().as_secs(),
-            connections: Connections {
+            connections: ConnectionStats {
                 open: relay.n_open(),
                 limit: relay.limits.connections,
-                wanted: self.parts.connections_wanted,
+                wanted: self.state.requested_connections,
                 file_descriptors: relay.limits.descriptors,
                 accepted: relay.n_accepted.load(Ordering::Relaxed),
                 refused: relay.n_refused.load(Ordering::Relaxed),
@@ -268,64 +277,65 @@ impl Owner {
         }
     }
 
-    /// Gives the sockets to a new front; true when that serves and this one accepts no more.
-    async fn hand_over(&mut self, reply: oneshot::Sender<Offer>) -> bool {
-        let sockets = match self.parts.sockets.try_clone() {
+    /// Offers the sockets to a new front. Returns true once the new front is serving and this one
+    /// has stopped accepting.
+    async fn hand_over(&mut self, reply: oneshot::Sender<SocketOffer>) -> bool {
+        let sockets = match self.state.sockets.try_clone() {
             Ok(sockets) => sockets,
             Err(error) => {
-                tracing::warn!(%error, "copy the sockets for a new front");
+                tracing::warn!(%error, "cannot duplicate the sockets for a new front");
                 return false;
             }
         };
         let (taken, was_taken) = oneshot::channel();
         let (stopped, is_stopped) = oneshot::channel();
-        let offer = Offer { sockets, status: self.status(), taken, stopped: is_stopped };
-        // The wait is limited by the one who speaks with the new front.
+        let offer = SocketOffer { sockets, status: self.status(), taken, stopped: is_stopped };
+        // The control server enforces a timeout on the handover, which bounds this wait.
         if reply.send(offer).is_err() || was_taken.await.is_err() {
             return false;
         }
-        self.halt().await;
-        let open = self.parts.relay.n_open();
+        self.stop_accepting().await;
+        let open = self.state.relay.n_open();
         tracing::info!(open, "another front has taken over");
         let _ = stopped.send(());
         true
     }
 
-    /// Ends the tasks that accept.
-    async fn halt(&mut self) {
-        self.parts.halt.send_replace(true);
-        for task in &mut self.parts.tasks {
+    /// Stops the accept loops and waits for them to exit.
+    async fn stop_accepting(&mut self) {
+        self.state.halt.send_replace(true);
+        for task in &mut self.state.tasks {
             if !task.is_finished()
                 && let Err(error) = task.await
             {
-                tracing::error!(%error, "a task of the front ended badly");
+                tracing::error!(%error, "an accept task failed");
             }
         }
     }
 
-    /// Closes the sockets, so that a new front can have them, and waits for the connections.
-    async fn end(mut self, ended: Ended) -> Ended {
-        self.halt().await;
-        if ended == Ended::Stopped {
-            // Somebody may have removed it already.
-            let _ = std::fs::remove_file(folder::socket_path(&self.parts.folder));
+    /// Closes the sockets so that a new front can bind them, then drains the open connections.
+    async fn shut_down(mut self, reason: ExitReason) -> ExitReason {
+        self.stop_accepting().await;
+        if reason == ExitReason::Stopped {
+            // The file may already have been removed.
+            let _ = std::fs::remove_file(state_dir::socket_path(&self.state.dir));
         }
-        let Parts { sockets, relay, gauges, drain, .. } = self.parts;
+        let FrontState { sockets, relay, trackers: gauges, drain, .. } = self.state;
         drop(sockets);
         if timeout(drain, relay.drained()).await.is_err() {
-            tracing::info!(open = relay.n_open(), "reset the connections that are left");
-            gauges.values().for_each(|gauge| gauge.reset());
+            tracing::info!(open = relay.n_open(), "resetting the remaining connections");
+            gauges.values().for_each(|tracker| tracker.reset());
             let _ = timeout(limits::RESET_TIMEOUT, relay.drained()).await;
         }
-        ended
+        reason
     }
 }
 
-/// Why a front has ended.
+/// The reason a front exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
-    /// It was told to.
+pub enum ExitReason {
+    /// The caller stopped it.
     Stopped,
-    /// Another front has its sockets.
+    /// Another front took over its sockets.
     HandedOver,
 }

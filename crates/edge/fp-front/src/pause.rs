@@ -7,31 +7,34 @@
 
 use std::time::Duration;
 
-/// In milliseconds: from when on a row applies, and how long the client and the server must have
-/// been silent. Watches and clients that send on a schedule only make short pauses.
-const SILENCES: [(u128, u128, u128); 6] =
+/// The thresholds for a pause, in milliseconds: the elapsed time after which the row applies, the
+/// required client silence, and the required server silence. They shrink over time, because watches
+/// and periodic clients only pause briefly.
+const SILENCE_THRESHOLDS: [(u128, u128, u128); 6] =
     [(0, 400, 400), (1200, 200, 2), (1500, 70, 2), (1750, 30, 2), (2000, 11, 2), (2250, 2, 2)];
-/// After this much silence it does not matter who spoke last: clients also send acknowledgements.
+/// After this much silence, a connection counts as paused even if the client sent last. Its last
+/// bytes may have been an acknowledgement rather than a request.
 const IDLE: Duration = Duration::from_secs(2);
 
-/// A connection whose responses are held back. Times count from when that began.
+/// The latest traffic on a connection whose responses are held back. Times are relative to the
+/// start of the hold.
 #[derive(Clone, Copy)]
 pub struct Activity {
-    pub client_spoke: Duration,
-    pub server_spoke: Duration,
-    pub server_spoke_last: bool,
+    pub client_sent_at: Duration,
+    pub server_sent_at: Duration,
+    pub server_sent_last: bool,
 }
 
 impl Activity {
     pub fn is_pause(self, now: Duration) -> bool {
-        let (client, server) = (now - self.client_spoke, now - self.server_spoke);
-        if !self.server_spoke_last {
+        let (client, server) = (now - self.client_sent_at, now - self.server_sent_at);
+        if !self.server_sent_last {
             return client >= IDLE;
         }
-        SILENCES.iter().any(|&(from, of_client, of_server)| {
+        SILENCE_THRESHOLDS.iter().any(|&(from, client_min, server_min)| {
             now.as_millis() >= from
-                && client.as_millis() >= of_client
-                && server.as_millis() >= of_server
+                && client.as_millis() >= client_min
+                && server.as_millis() >= server_min
         })
     }
 }
@@ -41,17 +44,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses() {
+    fn detects_pauses() {
         let is_pause = |client: u64, server: u64, now: u64| {
-            let [client_spoke, server_spoke, now] =
+            let [client_sent_at, server_sent_at, now] =
                 [client, server, now].map(Duration::from_millis);
-            Activity { client_spoke, server_spoke, server_spoke_last: server > client }
+            Activity { client_sent_at, server_sent_at, server_sent_last: server > client }
                 .is_pause(now)
         };
         assert!(!is_pause(50, 250, 500), "a slow server may send more");
         assert!(is_pause(50, 250, 650));
-        assert!(!is_pause(50, 0, 1500), "the client waits for a response");
-        assert!(is_pause(50, 0, 2050), "or it has only acknowledged one");
+        assert!(!is_pause(50, 0, 1500), "the client is waiting for a response");
+        assert!(is_pause(50, 0, 2050), "the client only sent an acknowledgement");
         assert!(is_pause(0, 1190, 1200), "a busy watch");
         assert!(!is_pause(1000, 1005, 1015) && is_pause(2000, 2005, 2015), "a busy client");
     }

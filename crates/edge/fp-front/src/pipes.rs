@@ -1,7 +1,7 @@
-//! Kernel pipes that bulk flows go through, so that their bytes are never copied to this program.
+//! A pool of kernel pipes for splicing bulk transfers without copying them to user space.
 //!
-//! A pipe belongs to one direction of one connection while that flows, and to nobody else: what is
-//! given back is empty.
+//! One direction of one connection has exclusive use of a pipe while data is flowing. Only empty
+//! pipes return to the pool.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -14,54 +14,56 @@ use tokio::net::TcpStream;
 
 use crate::limits;
 
-/// All pipes of a front.
-pub struct Pipes {
-    idle: std::sync::Mutex<Vec<Ends>>,
-    n_made: AtomicUsize,
+/// The pool of pipes that all connections share.
+pub struct PipePool {
+    idle: std::sync::Mutex<Vec<PipeEnds>>,
+    n_open: AtomicUsize,
     max: usize,
 }
 
-struct Ends {
+struct PipeEnds {
     read: OwnedFd,
     write: OwnedFd,
 }
 
 /// A pipe in use, with the number of bytes in it.
 pub struct Pipe {
-    ends: Option<Ends>,
+    ends: Option<PipeEnds>,
     filled: usize,
-    pipes: Arc<Pipes>,
+    pipes: Arc<PipePool>,
 }
 
-impl Pipes {
+impl PipePool {
     pub fn new(max: usize) -> Arc<Self> {
-        Arc::new(Self { idle: std::sync::Mutex::default(), n_made: AtomicUsize::new(0), max })
+        Arc::new(Self { idle: std::sync::Mutex::default(), n_open: AtomicUsize::new(0), max })
     }
 
-    /// An empty pipe, or `None` where there are enough: the flow is then copied.
+    /// Returns an empty pipe, or `None` if none is available. The caller then falls back to
+    /// copying.
     pub fn take(self: &Arc<Self>) -> Option<Pipe> {
-        let kept = self.lock().pop();
-        let ends = match kept {
+        let reused = self.lock().pop();
+        let ends = match reused {
             Some(ends) => ends,
-            None => self.make()?,
+            None => self.create()?,
         };
         Some(Pipe { ends: Some(ends), filled: 0, pipes: self.clone() })
     }
 
-    fn make(&self) -> Option<Ends> {
-        if self.n_made.fetch_add(1, Ordering::Relaxed) < self.max
+    fn create(&self) -> Option<PipeEnds> {
+        if self.n_open.fetch_add(1, Ordering::Relaxed) < self.max
             && let Ok((read, write)) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)
         {
-            // Where the user has many pipes already the kernel refuses more pages; fewer do.
+            // The kernel rejects this if the user already has too many pipe pages. A smaller pipe
+            // still works.
             let _ = fcntl_setpipe_size(&write, limits::PIPE_BYTES);
-            return Some(Ends { read, write });
+            return Some(PipeEnds { read, write });
         }
-        self.n_made.fetch_sub(1, Ordering::Relaxed);
+        self.n_open.fetch_sub(1, Ordering::Relaxed);
         None
     }
 
-    /// Nothing panics under this lock, and a list of pipes is valid at any time.
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Ends>> {
+    /// Ignores poisoning, because the list of pipes is always in a valid state.
+    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<PipeEnds>> {
         self.idle.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
@@ -71,13 +73,13 @@ impl Pipe {
         self.filled == 0
     }
 
-    /// Moves what a socket has into the empty pipe: 0 at its end, an error of kind `WouldBlock`
-    /// when it has nothing.
+    /// Splices data from a socket into the pipe. Returns 0 at EOF, and `WouldBlock` if the socket
+    /// has no data.
     ///
-    /// Only into an empty pipe: of a full one the kernel would say the same as of an empty socket,
-    /// and the runtime would wait for a socket that is ready.
+    /// The pipe must be empty. The kernel also returns `WouldBlock` for a full pipe, which would
+    /// make the runtime wait for a socket that is already readable.
     pub fn fill(&mut self, from: &TcpStream) -> io::Result<usize> {
-        assert!(self.is_empty(), "a pipe is emptied before it is filled");
+        assert!(self.is_empty(), "a pipe must be empty before it is filled");
         let Some(ends) = &self.ends else { return Ok(0) };
         let flags = SpliceFlags::NONBLOCK | SpliceFlags::MOVE;
         let n = from.try_io(Interest::READABLE, || {
@@ -87,7 +89,7 @@ impl Pipe {
         Ok(n)
     }
 
-    /// Moves what is in the pipe to a socket, or as much as that takes.
+    /// Splices as much of the pipe's content to a socket as the socket accepts.
     pub fn drain(&mut self, to: &TcpStream) -> io::Result<()> {
         let Some(ends) = &self.ends else { return Ok(()) };
         let flags = SpliceFlags::NONBLOCK | SpliceFlags::MOVE;
@@ -115,7 +117,7 @@ impl Drop for Pipe {
             }
         }
         drop(ends);
-        self.pipes.n_made.fetch_sub(1, Ordering::Relaxed);
+        self.pipes.n_open.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -124,12 +126,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pipes_are_limited_and_an_empty_one_is_used_again() {
-        let pipes = Pipes::new(2);
+    fn limits_pipes_and_reuses_empty_ones() {
+        let pipes = PipePool::new(2);
         let first = pipes.take();
         let second = pipes.take();
         assert!(first.is_some() && second.is_some());
-        assert!(pipes.take().is_none(), "there are two");
+        assert!(pipes.take().is_none(), "the limit is two pipes");
         drop(first);
         assert_eq!(pipes.lock().len(), 1);
         let again = pipes.take();
@@ -137,7 +139,7 @@ mod tests {
         let mut dirty = second.expect("a pipe");
         dirty.filled = 1;
         drop(dirty);
-        assert_eq!(pipes.lock().len(), 0, "what is not empty is closed");
-        assert_eq!(pipes.n_made.load(Ordering::Relaxed), 1);
+        assert_eq!(pipes.lock().len(), 0, "a non-empty pipe should be closed");
+        assert_eq!(pipes.n_open.load(Ordering::Relaxed), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Accepting connections and carrying them to the live slot.
+//! Accepts connections and forwards them to the live slot.
 
 use std::io;
 use std::net::SocketAddr;
@@ -12,47 +12,48 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::copy::{End, both_ways};
+use crate::copy::{CopyOutcome, copy_bidirectional};
 use crate::limits::{self, Limits};
-use crate::pipes::Pipes;
+use crate::pipes::PipePool;
 use crate::slots::SlotName;
 
-/// What connections share, and what is read of them.
+/// The state and counters that all connections share.
 pub struct Relay {
     /// Where new connections go.
-    pub live: watch::Sender<Option<Arc<Target>>>,
+    pub live: watch::Sender<Option<Arc<LiveSlot>>>,
     pub limits: Limits,
     pub n_accepted: AtomicU64,
-    /// Connections that no slot took.
+    /// The number of connections that were reset because no slot was reachable.
     pub n_refused: AtomicU64,
     pub started: Instant,
     /// The last period of [`limits::REFUSAL_LOG_SECS`] in which a refusal was logged.
     logged_period: AtomicU64,
-    /// Who is told of a live slot that refuses, and may make another live.
-    alarm: Option<mpsc::Sender<SlotName>>,
-    all: Arc<Gauge>,
-    /// One permit for each connection, and for the next one that is waited for.
+    /// Notifies the slot owner when the live slot refuses a connection. `None` if failover is
+    /// disabled.
+    slot_down_tx: Option<mpsc::Sender<SlotName>>,
+    all: Arc<ConnectionTracker>,
+    /// Each open connection holds one permit, and so does the pending `accept`.
     permits: Arc<Semaphore>,
-    pipes: Arc<Pipes>,
+    pipes: Arc<PipePool>,
 }
 
-/// An address of a slot.
-pub struct Target {
+/// The slot that new connections are forwarded to.
+pub struct LiveSlot {
     pub slot: SlotName,
     pub address: SocketAddr,
-    pub gauge: Arc<Gauge>,
+    pub tracker: Arc<ConnectionTracker>,
 }
 
-/// The connections of one slot.
+/// Counts a slot's open connections and signals them to close or reset.
 #[derive(Default)]
-pub struct Gauge {
+pub struct ConnectionTracker {
     n_open: AtomicU32,
     reset: watch::Sender<()>,
     close: watch::Sender<()>,
 }
 
 impl Relay {
-    pub fn new(limits: Limits, alarm: Option<mpsc::Sender<SlotName>>) -> Arc<Self> {
+    pub fn new(limits: Limits, slot_down_tx: Option<mpsc::Sender<SlotName>>) -> Arc<Self> {
         Arc::new(Self {
             live: watch::Sender::new(None),
             limits,
@@ -60,10 +61,10 @@ impl Relay {
             n_refused: AtomicU64::new(0),
             started: Instant::now(),
             logged_period: AtomicU64::new(0),
-            alarm,
+            slot_down_tx,
             all: Arc::default(),
             permits: Arc::new(Semaphore::new(limits.connections as usize)),
-            pipes: Pipes::new(limits.pipes),
+            pipes: PipePool::new(limits.pipes),
         })
     }
 
@@ -71,89 +72,93 @@ impl Relay {
         self.all.n_open()
     }
 
-    /// Waits until no connection is left. Nothing may accept any more.
+    /// Waits until all connections have closed. The accept loop must already be stopped.
     pub async fn drained(&self) {
         // The semaphore is never closed.
         let _ = self.permits.acquire_many(self.limits.connections).await;
     }
 
-    /// Accepts until told to stop. Where the limit is reached new connections wait in the kernel's
-    /// queue.
+    /// Accepts connections until `stop` is set. At the connection limit, new connections wait in
+    /// the kernel's accept queue.
     pub async fn accept(self: Arc<Self>, listener: TcpListener, mut stop: watch::Receiver<bool>) {
         loop {
             let accepted = tokio::select! {
                 biased;
                 _ = stop.wait_for(|stop| *stop) => return,
-                accepted = self.next(&listener) => accepted,
+                accepted = self.accept_next(&listener) => accepted,
             };
             match accepted {
-                // The permit counts the task: who waits for all permits has joined all tasks.
-                Some((client, permit)) => drop(tokio::spawn(self.clone().carry(client, permit))),
-                None => tokio::time::sleep(limits::ACCEPT_PAUSE).await,
+                // The task holds a permit, so `drained` can wait for it without a join handle.
+                Some((client, permit)) => drop(tokio::spawn(self.clone().forward(client, permit))),
+                None => tokio::time::sleep(limits::ACCEPT_RETRY_DELAY).await,
             }
         }
     }
 
-    /// A connection, or `None` where the kernel could not give one (no descriptor, no memory).
-    async fn next(&self, listener: &TcpListener) -> Option<(TcpStream, OwnedSemaphorePermit)> {
+    /// Accepts the next connection. Returns `None` if `accept` fails, for example when descriptors
+    /// or memory run out.
+    async fn accept_next(
+        &self,
+        listener: &TcpListener,
+    ) -> Option<(TcpStream, OwnedSemaphorePermit)> {
         let permit = self.permits.clone().acquire_owned().await.ok()?;
         loop {
             match listener.accept().await {
                 Ok((client, _)) => return Some((client, permit)),
-                // The client went away while it waited.
+                // The client disconnected while it was in the accept queue.
                 Err(e) if e.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    tracing::warn!(%error, "accept a connection");
+                    tracing::warn!(%error, "cannot accept a connection");
                     return None;
                 }
             }
         }
     }
 
-    async fn carry(self: Arc<Self>, mut client: TcpStream, _permit: OwnedSemaphorePermit) {
+    async fn forward(self: Arc<Self>, mut client: TcpStream, _permit: OwnedSemaphorePermit) {
         self.n_accepted.fetch_add(1, Ordering::Relaxed);
-        let _counted = Counted::new(&self.all);
-        let Some((mut server, counted)) = self.connect().await else {
+        let _tracked = TrackedConnection::new(&self.all);
+        let Some((mut server, tracked)) = self.connect().await else {
             self.count_refusal();
-            reset_when_closed(&client);
+            reset_on_close(&client);
             return;
         };
-        let mut told = counted.0.reset.subscribe();
-        let mut close = counted.0.close.subscribe();
+        let mut reset = tracked.0.reset.subscribe();
+        let mut close = tracked.0.close.subscribe();
         let end = tokio::select! {
-            end = both_ways(&mut client, &mut server, &self.pipes, close.changed()) => end,
-            _ = told.changed() => End::Died,
+            end = copy_bidirectional(&mut client, &mut server, &self.pipes, close.changed()) => end,
+            _ = reset.changed() => CopyOutcome::Failed,
         };
-        if end == End::Died {
-            reset_when_closed(&client);
-            reset_when_closed(&server);
+        if end == CopyOutcome::Failed {
+            reset_on_close(&client);
+            reset_on_close(&server);
         }
-        // The sockets close before the connection counts as gone.
+        // Close the sockets before decrementing the count.
         drop((client, server));
-        drop(counted);
+        drop(tracked);
     }
 
-    /// A connection to the live slot; when another becomes live meanwhile, to that one.
-    async fn connect(&self) -> Option<(TcpStream, Counted)> {
+    /// Connects to the live slot. Starts over if another slot becomes live in the meantime.
+    async fn connect(&self) -> Option<(TcpStream, TrackedConnection)> {
         let mut live = self.live.subscribe();
         for _ in 0..limits::CONNECT_TRIES {
             let target = live.borrow_and_update().clone()?;
-            let counted = Counted::new(&target.gauge);
+            let tracked = TrackedConnection::new(&target.tracker);
             let dialled = tokio::select! {
                 biased;
                 dialled = timeout(limits::CONNECT_TIMEOUT, dial(target.address)) => dialled,
                 _ = live.changed() => continue,
             };
             match dialled {
-                Ok(Ok(server)) => return Some((server, counted)),
+                Ok(Ok(server)) => return Some((server, tracked)),
                 Ok(Err(error)) => {
-                    tracing::debug!(slot = %target.slot, %error, "connect to a slot");
+                    tracing::debug!(slot = %target.slot, %error, "cannot connect to the slot");
                     if error.kind() == io::ErrorKind::ConnectionRefused {
-                        drop(counted);
-                        self.await_other(&target.slot, &live).await;
+                        drop(tracked);
+                        self.wait_for_failover(&target.slot, &live).await;
                     }
                 }
-                Err(_) => tracing::debug!(slot = %target.slot, "a slot does not accept"),
+                Err(_) => tracing::debug!(slot = %target.slot, "timed out connecting to the slot"),
             }
             if !live.has_changed().unwrap_or(false) {
                 break;
@@ -168,23 +173,30 @@ impl Relay {
         if self.logged_period.fetch_max(period, Ordering::Relaxed) >= period {
             return;
         }
-        let why = match &*self.live.borrow() {
-            Some(live) => format!("slot {} does not accept them at {}", live.slot, live.address),
+        let reason = match &*self.live.borrow() {
+            Some(live) => format!("slot {} is unreachable at {}", live.slot, live.address),
             None => "no slot is live".to_owned(),
         };
-        tracing::warn!(refused, "refusing connections: {why}; `ferroplane roll` starts a new slot");
+        tracing::warn!(
+            refused,
+            "refusing connections: {reason}; run `ferroplane roll` to start a new slot"
+        );
     }
 
-    /// Tells that a slot is dead, and waits for another to become live, not for long.
-    async fn await_other(&self, dead: &SlotName, live: &watch::Receiver<Option<Arc<Target>>>) {
-        let Some(alarm) = &self.alarm else { return };
-        // Where there is no room, somebody has told already.
-        let _ = alarm.try_send(dead.clone());
+    /// Reports that the live slot is down, and waits briefly for a failover.
+    async fn wait_for_failover(
+        &self,
+        dead: &SlotName,
+        live: &watch::Receiver<Option<Arc<LiveSlot>>>,
+    ) {
+        let Some(slot_down_tx) = &self.slot_down_tx else { return };
+        // If the channel is full, another connection has already reported it.
+        let _ = slot_down_tx.try_send(dead.clone());
         let _ = timeout(limits::FAIL_OVER_WAIT, live.clone().changed()).await;
     }
 }
 
-impl Gauge {
+impl ConnectionTracker {
     pub fn n_open(&self) -> u32 {
         self.n_open.load(Ordering::Relaxed)
     }
@@ -194,23 +206,23 @@ impl Gauge {
         self.close.send_replace(());
     }
 
-    /// Resets the connections that are open now; later ones are not touched.
+    /// Resets the currently open connections. Later connections are not affected.
     pub fn reset(&self) {
         self.reset.send_replace(());
     }
 }
 
-/// A connection that its slot's gauge counts.
-struct Counted(Arc<Gauge>);
+/// Counts a connection as open until it is dropped.
+struct TrackedConnection(Arc<ConnectionTracker>);
 
-impl Counted {
-    fn new(gauge: &Arc<Gauge>) -> Self {
-        gauge.n_open.fetch_add(1, Ordering::Relaxed);
-        Self(gauge.clone())
+impl TrackedConnection {
+    fn new(tracker: &Arc<ConnectionTracker>) -> Self {
+        tracker.n_open.fetch_add(1, Ordering::Relaxed);
+        Self(tracker.clone())
     }
 }
 
-impl Drop for Counted {
+impl Drop for TrackedConnection {
     fn drop(&mut self) {
         self.0.n_open.fetch_sub(1, Ordering::Relaxed);
     }
@@ -218,8 +230,8 @@ impl Drop for Counted {
 
 pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     let server = TcpStream::connect(address).await?;
-    // A port of the ephemeral range that nobody listens on can be drawn as the source port too:
-    // the socket is then connected to itself.
+    // If nothing listens on a port in the ephemeral range, the kernel may pick the same port as the
+    // source port. The socket is then connected to itself.
     if server.local_addr()? == server.peer_addr()? {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
@@ -228,7 +240,7 @@ pub async fn dial(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(server)
 }
 
-/// Accepted sockets inherit these from the listening one.
+/// Sets the socket options that accepted sockets inherit from the listener.
 pub fn prepare_listener(listener: impl AsFd + Copy) -> io::Result<()> {
     sockopt::set_tcp_nodelay(listener, true)?;
     sockopt::set_tcp_user_timeout(listener, limits::UNREAD_MILLIS_MAX)?;
@@ -242,8 +254,8 @@ fn keep_alive(socket: impl AsFd + Copy) -> io::Result<()> {
     Ok(sockopt::set_socket_keepalive(socket, true)?)
 }
 
-/// What is not yet sent is thrown away and the peer sees a reset, not an end.
-fn reset_when_closed(socket: &TcpStream) {
-    // It fails only on what is no socket.
+/// Makes closing the socket discard unsent data and send RST instead of FIN.
+fn reset_on_close(socket: &TcpStream) {
+    // This can only fail if the descriptor is not a socket.
     let _ = sockopt::set_socket_linger(socket, Some(Duration::ZERO));
 }

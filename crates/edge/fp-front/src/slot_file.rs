@@ -1,7 +1,7 @@
-//! The slot file `kcp-slots.json`: its format, and how it is read and written.
+//! Reads and writes the slot file, `kcp-slots.json`.
 //!
-//! The file is the truth on which slot is live: it is on disk before the front switches. It is
-//! documented in `docs/guide/slots.md`.
+//! The file is the source of truth for which slot is live, and it is written before the front
+//! switches. `docs/guide/slots.md` documents the format.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,42 +13,43 @@ use serde_json::Value;
 
 use crate::files;
 use crate::limits;
-use crate::slots::{Kind, Slot, SlotName, SlotTable, check_facts};
+use crate::slots::{ServerKind, Slot, SlotName, SlotTable, validate_slot};
 
-/// The file's name in the state folder.
+/// The file's name in the state directory.
 pub const NAME: &str = "kcp-slots.json";
-/// What the field `format` says.
+/// The value of the `format` field.
 const FORMAT: &str = "kcp-slots";
-/// The version that is written, and the newest that is read.
+/// The current format version. Newer versions are rejected.
 const VERSION: u64 = 1;
 
-/// Why a file is not read or written, in one line.
+/// An error reading or writing the slot file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("read {path}", path = path.display())]
+    #[error("cannot read {path}", path = path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("write {path}", path = path.display())]
+    #[error("cannot write {path}", path = path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("{path} is no slot table: {reason}", path = path.display())]
-    Unfit { path: PathBuf, reason: Unfit },
+    #[error("{path} is not a valid slot file: {reason}", path = path.display())]
+    Invalid { path: PathBuf, reason: ParseError },
 }
 
-/// What is wrong with the text of a file.
+/// An error in the file's content.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
-    #[error("it is longer than {max} bytes")]
-    Long { max: u64 },
-    #[error("it is torn or damaged ({reason})")]
-    Torn { reason: String },
-    #[error("it is not in the format {FORMAT}")]
-    Foreign,
-    #[error("its version {version} is newer than {VERSION}, the newest this program reads")]
-    Newer { version: u64 },
+pub enum ParseError {
+    #[error("larger than {max} bytes")]
+    TooLarge { max: u64 },
+    #[error("truncated or corrupt ({reason})")]
+    Corrupt { reason: String },
+    #[error("not in the {FORMAT} format")]
+    WrongFormat,
+    #[error("version {version} is too new; this binary supports up to version {VERSION}")]
+    NewerVersion { version: u64 },
     #[error("{reason}")]
-    Content { reason: String },
+    InvalidContent { reason: String },
 }
 
-/// The fields `active`, `ports` and `invocationIDs` are those that a supervisor of kcp reads.
+/// The stored format. External kcp supervisors read the fields `active`, `ports` and
+/// `invocationIDs`.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Document {
@@ -60,113 +61,115 @@ struct Document {
     ports: BTreeMap<SlotName, u16>,
     #[serde(rename = "invocationIDs")]
     invocation_ids: BTreeMap<SlotName, String>,
-    slots: BTreeMap<SlotName, Facts>,
+    slots: BTreeMap<SlotName, StoredSlot>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Facts {
-    kind: Kind,
+struct StoredSlot {
+    kind: ServerKind,
     host: IpAddr,
     binary: String,
     store: String,
 }
 
-/// The table of a folder; `None` where no front has been yet.
-pub fn read(folder: &Path) -> Result<Option<SlotTable>, Error> {
-    let path = folder.join(NAME);
+/// Reads the slot table from a state directory. Returns `None` if there is no slot file yet.
+pub fn read(dir: &Path) -> Result<Option<SlotTable>, Error> {
+    let path = dir.join(NAME);
     let failed = |source| Error::Read { path: path.clone(), source };
     let text = files::read(&path, limits::SLOT_FILE_BYTES_MAX).map_err(failed)?;
     let Some(text) = text else { return Ok(None) };
     match parse(&text) {
         Ok(table) => Ok(Some(table)),
-        Err(reason) => Err(Error::Unfit { path, reason }),
+        Err(reason) => Err(Error::Invalid { path, reason }),
     }
 }
 
-/// Replaces the table of a folder ([`files::replace`]).
-pub fn write(folder: &Path, table: &SlotTable) -> Result<(), Error> {
-    let path = folder.join(NAME);
+/// Atomically replaces the slot file ([`files::replace`]).
+pub fn write(dir: &Path, table: &SlotTable) -> Result<(), Error> {
+    let path = dir.join(NAME);
     let written = files::replace(&path, &render(table), 0o600);
     written.map_err(|source| Error::Write { path, source })
 }
 
-/// The text of a table.
+/// Serializes a slot table.
 pub fn render(table: &SlotTable) -> Vec<u8> {
-    let facts = |slot: &Slot| Facts {
+    let stored = |slot: &Slot| StoredSlot {
         kind: slot.kind,
         host: slot.address.ip(),
         binary: slot.binary.clone(),
         store: slot.store.clone(),
     };
-    let named = || table.slots.iter();
+    let slots = || table.slots.iter();
     let document = Document {
         format: FORMAT.into(),
         version: VERSION,
         generation: table.generation,
         active: table.active.clone(),
         standby: table.standby.clone(),
-        ports: named().map(|(name, slot)| (name.clone(), slot.address.port())).collect(),
-        invocation_ids: named()
+        ports: slots().map(|(name, slot)| (name.clone(), slot.address.port())).collect(),
+        invocation_ids: slots()
             .filter_map(|(name, slot)| Some((name.clone(), slot.invocation_id.clone()?)))
             .collect(),
-        slots: named().map(|(name, slot)| (name.clone(), facts(slot))).collect(),
+        slots: slots().map(|(name, slot)| (name.clone(), stored(slot))).collect(),
     };
-    let mut text = serde_json::to_vec_pretty(&document).expect("names and texts are JSON");
+    let mut text = serde_json::to_vec_pretty(&document).expect("the slot table serializes to JSON");
     text.push(b'\n');
     text
 }
 
-/// The table of a text. A file of another program or of a newer version is told apart from one
-/// that is damaged, because what to do differs.
-pub fn parse(text: &[u8]) -> Result<SlotTable, Unfit> {
+/// Parses a slot file. An unknown format, a newer version and corruption are separate errors,
+/// because each needs a different fix.
+pub fn parse(text: &[u8]) -> Result<SlotTable, ParseError> {
     if text.len() as u64 > limits::SLOT_FILE_BYTES_MAX {
-        return Err(Unfit::Long { max: limits::SLOT_FILE_BYTES_MAX });
+        return Err(ParseError::TooLarge { max: limits::SLOT_FILE_BYTES_MAX });
     }
-    let torn = |e: serde_json::Error| Unfit::Torn { reason: e.to_string() };
-    let value: Value = serde_json::from_slice(text).map_err(torn)?;
+    let corrupt = |e: serde_json::Error| ParseError::Corrupt { reason: e.to_string() };
+    let value: Value = serde_json::from_slice(text).map_err(corrupt)?;
     if value["format"].as_str() != Some(FORMAT) {
-        return Err(Unfit::Foreign);
+        return Err(ParseError::WrongFormat);
     }
     if let Some(version) = value["version"].as_u64().filter(|version| *version > VERSION) {
-        return Err(Unfit::Newer { version });
+        return Err(ParseError::NewerVersion { version });
     }
-    let document: Document = serde_json::from_value(value).map_err(torn)?;
+    let document: Document = serde_json::from_value(value).map_err(corrupt)?;
     if document.version != VERSION {
-        return Err(Unfit::Content { reason: format!("there is no version {}", document.version) });
+        return Err(ParseError::InvalidContent {
+            reason: format!("unknown version {}", document.version),
+        });
     }
-    table(document)
+    build_table(document)
 }
 
-fn table(document: Document) -> Result<SlotTable, Unfit> {
+fn build_table(document: Document) -> Result<SlotTable, ParseError> {
     let Document { generation, active, standby, mut ports, mut invocation_ids, slots, .. } =
         document;
-    let content = |reason: String| Unfit::Content { reason };
+    let invalid = |reason: String| ParseError::InvalidContent { reason };
     if slots.len() > limits::SLOTS_MAX {
-        return Err(content(format!("it has more than {} slots", limits::SLOTS_MAX)));
+        return Err(invalid(format!("more than {} slots", limits::SLOTS_MAX)));
     }
     let mut table = SlotTable { generation, active, standby, slots: BTreeMap::new() };
-    for (name, facts) in slots {
+    for (name, stored) in slots {
         let Some(port) = ports.remove(&name) else {
-            return Err(content(format!("slot {name} has no port")));
+            return Err(invalid(format!("slot {name} has no port")));
         };
         let slot = Slot {
-            kind: facts.kind,
-            address: SocketAddr::new(facts.host, port),
-            binary: facts.binary,
-            store: facts.store,
+            kind: stored.kind,
+            address: SocketAddr::new(stored.host, port),
+            binary: stored.binary,
+            store: stored.store,
             invocation_id: invocation_ids.remove(&name),
         };
-        check_facts(&name, &slot).map_err(|e| content(e.to_string()))?;
+        validate_slot(&name, &slot).map_err(|e| invalid(e.to_string()))?;
         table.slots.insert(name, slot);
     }
-    let named = [&table.active, &table.standby].into_iter().flatten();
-    let unknown = named.filter(|name| !table.slots.contains_key(*name));
+    let referenced = [&table.active, &table.standby].into_iter().flatten();
+    let unknown = referenced.filter(|name| !table.slots.contains_key(*name));
     if let Some(name) = ports.keys().chain(invocation_ids.keys()).chain(unknown).next() {
-        return Err(content(format!("it names slot {name}, which it does not have")));
+        return Err(invalid(format!("reference to undefined slot {name}")));
     }
     if table.active.is_some() && table.active == table.standby {
-        return Err(content("the active slot is its own standby".into()));
+        return Err(invalid("the active slot is also the standby".into()));
     }
     Ok(table)
 }

@@ -1,4 +1,5 @@
-//! Which slots there are and which of them is live: data and the decisions on it, no I/O.
+//! The slot table, which records the known slots and which of them is live. This module does no
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,33 +10,33 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 
-/// The name of a slot: lower-case letters, digits and inner hyphens, as in a unit's instance.
+/// A slot name: lowercase letters, digits and inner hyphens, like a systemd instance name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct SlotName(Box<str>);
 
-/// What serves in a slot.
+/// The server implementation that runs in a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Kind {
+pub enum ServerKind {
     Ferroplane,
     Kcp,
 }
 
-/// One slot. The front uses the address; the rest it keeps for those who roll.
+/// A slot. The front only uses the address, and stores the other fields for rolls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Slot {
-    pub kind: Kind,
+    pub kind: ServerKind,
     pub address: SocketAddr,
-    /// The program that runs in the slot.
+    /// The binary that runs in the slot.
     pub binary: String,
-    /// The store it serves, as its `--etcd-servers` says it.
+    /// The slot's store, as passed to `--etcd-servers`.
     pub store: String,
-    /// The service manager's id of the run.
+    /// The service manager's ID for this run of the process.
     pub invocation_id: Option<String>,
 }
 
-/// All slots. A change makes a new table of the next generation.
+/// All slots. Each change returns a new table with the next generation number.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SlotTable {
     pub(crate) generation: u64,
@@ -44,38 +45,40 @@ pub struct SlotTable {
     pub(crate) slots: BTreeMap<SlotName, Slot>,
 }
 
-/// A change that is not made, with the reason for whoever asked.
+/// The reason a change to the slot table was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum SlotError {
     #[error(
-        "a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not {given:?}"
+        "a slot name must be 1 to 63 lowercase letters, digits or inner hyphens, got {input:?}"
     )]
-    Name { given: String },
+    InvalidName { input: String },
     #[error("there is no slot {slot}")]
     Unknown { slot: SlotName },
-    #[error("slot {slot} is live: flip to another first")]
+    #[error("slot {slot} is live: flip to another slot first")]
     Live { slot: SlotName },
-    #[error("there are {max} slots already")]
+    #[error("cannot have more than {max} slots")]
     Full { max: usize },
-    #[error("{fact} of slot {slot} is longer than {max} bytes or has control characters")]
-    Fact { slot: SlotName, fact: &'static str, max: usize },
-    #[error("port 0 of slot {slot} is no address to connect to")]
-    Port { slot: SlotName },
+    #[error(
+        "the {field} field of slot {slot} is longer than {max} bytes or contains control characters"
+    )]
+    InvalidField { slot: SlotName, field: &'static str, max: usize },
+    #[error("the port of slot {slot} must not be 0")]
+    ZeroPort { slot: SlotName },
 }
 
 impl SlotTable {
-    /// Counts changes; it never goes back.
+    /// Returns the number of changes so far. It never decreases.
     pub fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// The slot that gets new connections.
+    /// Returns the slot that receives new connections.
     pub fn active(&self) -> Option<&SlotName> {
         self.active.as_ref()
     }
 
-    /// Where a way leads when the active slot dies or is given up: the one that was active before,
-    /// or one that was named, and has not been drained.
+    /// Returns the slot to fail over or roll back to. This is the previously active slot or an
+    /// explicitly chosen one, unless it has been drained.
     pub fn standby(&self) -> Option<&SlotName> {
         self.standby.as_ref()
     }
@@ -85,62 +88,62 @@ impl SlotTable {
     }
 
     /// Adds or replaces a slot.
-    pub fn with_slot(&self, name: &SlotName, slot: Slot) -> Result<Self, Refused> {
-        check_facts(name, &slot)?;
+    pub fn with_slot(&self, name: &SlotName, slot: Slot) -> Result<Self, SlotError> {
+        validate_slot(name, &slot)?;
         if self.slots.len() >= limits::SLOTS_MAX && !self.slots.contains_key(name) {
-            return Err(Refused::Full { max: limits::SLOTS_MAX });
+            return Err(SlotError::Full { max: limits::SLOTS_MAX });
         }
-        Ok(self.changed(|table| {
+        Ok(self.with_change(|table| {
             table.slots.insert(name.clone(), slot);
         }))
     }
 
-    /// Makes a slot the active one, and the one that was the standby.
-    pub fn with_active(&self, name: &SlotName) -> Result<Self, Refused> {
-        self.known(name)?;
+    /// Makes a slot active. The previously active slot becomes the standby.
+    pub fn with_active(&self, name: &SlotName) -> Result<Self, SlotError> {
+        self.check_exists(name)?;
         if self.active.as_ref() == Some(name) {
             return Ok(self.clone());
         }
-        Ok(self.changed(|table| {
+        Ok(self.with_change(|table| {
             table.standby = table.active.replace(name.clone());
         }))
     }
 
-    /// Names the standby.
-    pub fn with_standby(&self, name: &SlotName) -> Result<Self, Refused> {
-        self.known(name)?;
+    /// Sets the standby.
+    pub fn with_standby(&self, name: &SlotName) -> Result<Self, SlotError> {
+        self.check_exists(name)?;
         if self.active.as_ref() == Some(name) {
-            return Err(Refused::Live { slot: name.clone() });
+            return Err(SlotError::Live { slot: name.clone() });
         }
-        Ok(self.changed(|table| table.standby = Some(name.clone())))
+        Ok(self.with_change(|table| table.standby = Some(name.clone())))
     }
 
-    /// Who serves in place of a slot that is dead, if that was the active one.
-    pub fn instead_of(&self, dead: &SlotName) -> Option<(&SlotName, SocketAddr)> {
+    /// Returns the standby and its address if `dead` is the active slot.
+    pub fn failover_for(&self, dead: &SlotName) -> Option<(&SlotName, SocketAddr)> {
         let standby = self.standby.as_ref().filter(|_| self.active.as_ref() == Some(dead))?;
         Some((standby, self.slots.get(standby)?.address))
     }
 
-    /// Says that no way leads back to a slot.
-    pub fn without_standby(&self, name: &SlotName) -> Result<Self, Refused> {
-        self.known(name)?;
+    /// Clears the standby if it is `name`. Fails if `name` is the active slot.
+    pub fn without_standby(&self, name: &SlotName) -> Result<Self, SlotError> {
+        self.check_exists(name)?;
         if self.active.as_ref() == Some(name) {
-            return Err(Refused::Live { slot: name.clone() });
+            return Err(SlotError::Live { slot: name.clone() });
         }
-        Ok(self.changed(|table| {
+        Ok(self.with_change(|table| {
             table.standby.take_if(|standby| standby == name);
         }))
     }
 
-    fn known(&self, name: &SlotName) -> Result<(), Refused> {
+    fn check_exists(&self, name: &SlotName) -> Result<(), SlotError> {
         match self.slots.contains_key(name) {
             true => Ok(()),
-            false => Err(Refused::Unknown { slot: name.clone() }),
+            false => Err(SlotError::Unknown { slot: name.clone() }),
         }
     }
 
-    /// A change that changes nothing keeps the generation.
-    fn changed(&self, change: impl FnOnce(&mut Self)) -> Self {
+    /// Applies `change` to a copy of the table, and increments the generation if the copy differs.
+    fn with_change(&self, change: impl FnOnce(&mut Self)) -> Self {
         let mut table = self.clone();
         change(&mut table);
         if table != *self {
@@ -150,16 +153,17 @@ impl SlotTable {
     }
 }
 
-/// What a slot says of itself is kept in a file and printed: it is short and of one line.
-pub(crate) fn check_facts(name: &SlotName, slot: &Slot) -> Result<(), Refused> {
+/// Validates a slot. Its fields are stored and printed, so each must be a single short line.
+pub(crate) fn validate_slot(name: &SlotName, slot: &Slot) -> Result<(), SlotError> {
     if slot.address.port() == 0 {
-        return Err(Refused::Port { slot: name.clone() });
+        return Err(SlotError::ZeroPort { slot: name.clone() });
     }
-    let max = limits::SLOT_FACT_BYTES_MAX;
+    let max = limits::SLOT_FIELD_BYTES_MAX;
     let id = slot.invocation_id.as_deref().unwrap_or_default();
-    for (fact, text) in [("binary", &*slot.binary), ("store", &*slot.store), ("invocationID", id)] {
+    for (field, text) in [("binary", &*slot.binary), ("store", &*slot.store), ("invocationID", id)]
+    {
         if text.len() > max || text.chars().any(char::is_control) {
-            return Err(Refused::Fact { slot: name.clone(), fact, max });
+            return Err(SlotError::InvalidField { slot: name.clone(), field, max });
         }
     }
     Ok(())
@@ -172,26 +176,26 @@ impl SlotName {
 }
 
 impl FromStr for SlotName {
-    type Err = Refused;
+    type Err = SlotError;
 
-    fn from_str(given: &str) -> Result<Self, Refused> {
-        let fits = !given.is_empty()
-            && given.len() <= limits::SLOT_NAME_BYTES_MAX
-            && !given.starts_with('-')
-            && !given.ends_with('-')
-            && given.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'));
-        match fits {
-            true => Ok(Self(given.into())),
-            false => Err(Refused::Name { given: given.chars().take(80).collect() }),
+    fn from_str(input: &str) -> Result<Self, SlotError> {
+        let is_valid = !input.is_empty()
+            && input.len() <= limits::SLOT_NAME_BYTES_MAX
+            && !input.starts_with('-')
+            && !input.ends_with('-')
+            && input.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+        match is_valid {
+            true => Ok(Self(input.into())),
+            false => Err(SlotError::InvalidName { input: input.chars().take(80).collect() }),
         }
     }
 }
 
 impl TryFrom<String> for SlotName {
-    type Error = Refused;
+    type Error = SlotError;
 
-    fn try_from(given: String) -> Result<Self, Refused> {
-        given.parse()
+    fn try_from(input: String) -> Result<Self, SlotError> {
+        input.parse()
     }
 }
 

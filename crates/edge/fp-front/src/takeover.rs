@@ -1,10 +1,13 @@
-//! A front that takes the sockets of another, so that at any instant somebody accepts.
+//! Hands the sockets from one front to the next, so that at least one of them is always accepting.
 //!
-//! The new front asks `take` on the control socket and gets a line with the status and, beside it,
-//! three descriptors: the public socket, the control socket and the folder's lock. It accepts, then
-//! says so; only then the old one stops accepting, and says so; only then the new one answers
-//! controllers. Until the new one has spoken the old one can go on, and does when that fails.
-//! Connections stay with the process that accepted them.
+//! 1. The new front sends `take` on the control socket. The response carries three descriptors: the
+//!    public socket, the control socket and the state directory's lock.
+//! 2. The new front starts accepting and sends `serving`.
+//! 3. The old front stops accepting and sends `stopped`.
+//! 4. The new front starts serving control clients.
+//!
+//! If `serving` never arrives, the old front carries on. Open connections stay with the process
+//! that accepted them.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
@@ -20,31 +23,31 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use crate::control::{Answer, Fault};
-use crate::{folder, limits};
+use crate::control::{ControlError, Response};
+use crate::{limits, state_dir};
 
-/// The new front accepts.
+/// Sent by the new front once it is accepting.
 const SERVING: &[u8] = b"serving\n";
-/// The old front accepts no more.
+/// Sent by the old front once it has stopped accepting.
 pub const STOPPED: &[u8] = b"stopped\n";
-/// The old front has waited too long and goes on.
+/// Sent by the old front if the handover timed out and it keeps serving.
 pub const RESUMED: &[u8] = b"resumed\n";
-/// Descriptors that are handed over.
+/// The number of descriptors that are handed over.
 const N_SOCKETS: usize = 3;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("take over from the front of the folder")]
+    #[error("cannot take over from the running front")]
     Io(#[from] io::Error),
-    #[error("the front of the folder refuses to be replaced")]
-    Refused(#[source] Fault),
-    #[error("the front of the folder gives no sockets")]
+    #[error("the running front rejected the takeover")]
+    Rejected(#[source] ControlError),
+    #[error("the running front did not send its sockets")]
     NoSockets,
-    #[error("the front of the folder goes on: this one was not ready in time")]
+    #[error("the running front cancelled the takeover because this front was not ready in time")]
     Resumed,
 }
 
-/// What makes a process the front of its folder.
+/// The descriptors that a front needs to serve a state directory.
 pub struct Sockets {
     pub public: OwnedFd,
     pub control: OwnedFd,
@@ -61,59 +64,59 @@ impl Sockets {
     }
 }
 
-/// Sends a line with the sockets beside its first byte.
+/// Sends a line with the sockets attached as ancillary data.
 pub async fn send(stream: &mut UnixStream, line: &[u8], sockets: &Sockets) -> io::Result<()> {
     let fds = [sockets.public.as_fd(), sockets.control.as_fd(), sockets.lock.as_fd()];
     let sent = stream.async_io(Interest::WRITABLE, || {
         let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(N_SOCKETS))];
-        let mut beside = SendAncillaryBuffer::new(&mut space);
-        if !beside.push(SendAncillaryMessage::ScmRights(&fds)) {
+        let mut ancillary = SendAncillaryBuffer::new(&mut space);
+        if !ancillary.push(SendAncillaryMessage::ScmRights(&fds)) {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
-        Ok(sendmsg(&*stream, &[IoSlice::new(line)], &mut beside, SendFlags::NOSIGNAL)?)
+        Ok(sendmsg(&*stream, &[IoSlice::new(line)], &mut ancillary, SendFlags::NOSIGNAL)?)
     });
     let n_sent = sent.await?;
     stream.write_all(&line[n_sent..]).await
 }
 
-/// Waits for the new front's word.
+/// Waits for the new front to send `serving`.
 pub async fn read_serving(stream: &mut UnixStream) -> io::Result<()> {
-    let mut word = [0; SERVING.len()];
-    stream.read_exact(&mut word).await?;
-    match word == *SERVING {
+    let mut message = [0; SERVING.len()];
+    stream.read_exact(&mut message).await?;
+    match message == *SERVING {
         true => Ok(()),
         false => Err(io::ErrorKind::InvalidData.into()),
     }
 }
 
-/// The old front, which serves too until it has this one's word. Dropped without it, the old front
-/// goes on alone.
+/// A connection to the old front, which keeps accepting until this front confirms. Dropping it
+/// without confirming cancels the takeover.
 pub struct Predecessor {
     stream: UnixStream,
 }
 
-/// Asks the front of a folder for its sockets.
-pub async fn take(at: &Path) -> Result<(Sockets, Predecessor), Error> {
-    match timeout(limits::TAKE_TIMEOUT, ask(at)).await {
+/// Requests the sockets from the front that is running in `dir`.
+pub async fn take(dir: &Path) -> Result<(Sockets, Predecessor), Error> {
+    match timeout(limits::TAKEOVER_TIMEOUT, request_sockets(dir)).await {
         Ok(taken) => taken,
         Err(_) => Err(Error::NoSockets),
     }
 }
 
-async fn ask(at: &Path) -> Result<(Sockets, Predecessor), Error> {
-    let mut stream = UnixStream::connect(folder::socket_path(at)).await?;
+async fn request_sockets(dir: &Path) -> Result<(Sockets, Predecessor), Error> {
+    let mut stream = UnixStream::connect(state_dir::socket_path(dir)).await?;
     stream.write_all(b"{\"version\":1,\"op\":\"take\"}\n").await?;
     let mut line = Vec::new();
     let mut fds = Vec::new();
     while !line.ends_with(b"\n") {
         let n = stream.async_io(Interest::READABLE, || receive(&stream, &mut line, &mut fds));
-        if n.await? == 0 || line.len() > limits::ANSWER_BYTES_MAX {
+        if n.await? == 0 || line.len() > limits::RESPONSE_BYTES_MAX {
             return Err(Error::NoSockets);
         }
     }
-    let answer: Answer = serde_json::from_slice(&line).map_err(io::Error::from)?;
-    if let Some(fault) = answer.error {
-        return Err(Error::Refused(fault));
+    let response: Response = serde_json::from_slice(&line).map_err(io::Error::from)?;
+    if let Some(error) = response.error {
+        return Err(Error::Rejected(error));
     }
     let Ok([public, control, lock]) = <[OwnedFd; N_SOCKETS]>::try_from(fds) else {
         return Err(Error::NoSockets);
@@ -123,11 +126,11 @@ async fn ask(at: &Path) -> Result<(Sockets, Predecessor), Error> {
 
 fn receive(stream: &UnixStream, line: &mut Vec<u8>, fds: &mut Vec<OwnedFd>) -> io::Result<usize> {
     let mut space = [MaybeUninit::uninit(); cmsg_space!(ScmRights(N_SOCKETS))];
-    let mut beside = RecvAncillaryBuffer::new(&mut space);
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
     let mut bytes = [0; 4096];
     let mut parts = [IoSliceMut::new(&mut bytes)];
-    let got = recvmsg(stream, &mut parts, &mut beside, RecvFlags::CMSG_CLOEXEC)?;
-    for message in beside.drain() {
+    let got = recvmsg(stream, &mut parts, &mut ancillary, RecvFlags::CMSG_CLOEXEC)?;
+    for message in ancillary.drain() {
         if let RecvAncillaryMessage::ScmRights(received) = message {
             fds.extend(received);
         }
@@ -137,19 +140,19 @@ fn receive(stream: &UnixStream, line: &mut Vec<u8>, fds: &mut Vec<OwnedFd>) -> i
 }
 
 impl Predecessor {
-    /// Says that this front serves, and waits until the old one accepts no more.
+    /// Confirms that this front is serving, and waits for the old front to stop accepting.
     ///
-    /// Only the old front's word makes this one give up. One that has died, or is stopped and says
-    /// nothing in time, finds the word of this one when it goes on, and accepts no more.
-    pub async fn serving(mut self) -> Result<(), Error> {
+    /// The takeover only fails if the old front explicitly cancels it. No response is fine: the old
+    /// front has either died, or is suspended and will read the confirmation when it resumes.
+    pub async fn confirm_serving(mut self) -> Result<(), Error> {
         let exchange = async {
-            // It fails when the old front has gone, or has left word and gone on.
+            // This fails if the old front has exited, or has sent `resumed` and closed the stream.
             let _ = self.stream.write_all(SERVING).await;
-            let mut word = [0; STOPPED.len()];
-            self.stream.read_exact(&mut word).await.map(|_| word)
+            let mut message = [0; STOPPED.len()];
+            self.stream.read_exact(&mut message).await.map(|_| message)
         };
-        match timeout(limits::TAKE_TIMEOUT, exchange).await {
-            Ok(Ok(word)) if word != *STOPPED => Err(Error::Resumed),
+        match timeout(limits::TAKEOVER_TIMEOUT, exchange).await {
+            Ok(Ok(message)) if message != *STOPPED => Err(Error::Resumed),
             _ => Ok(()),
         }
     }

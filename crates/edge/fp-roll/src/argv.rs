@@ -1,28 +1,28 @@
-//! How a slot is started: its arguments, from what is known. Pure.
+//! Builds the command-line arguments for a slot's processes.
 
 use std::path::Path;
 
-use fp_front::Kind;
+use fp_front::ServerKind;
 
-use crate::config::{Program, Unusable, host_of};
+use crate::config::{InvalidConfig, Program, host_of};
 
-/// How long a slot that ends leaves an idle connection to its client: longer than clients keep one,
-/// so that no request is sent on one that is being closed.
-const IDLE_CONNECTIONS: &str = "95s";
-/// Watches end one after another within this time, because as many start on the other slot, which
-/// has just become the leader.
-const WATCHES_END: &str = "10s";
-/// How long a Go kcp answers as not ready before it ends.
+/// How long a slot keeps idle connections open during shutdown. This is longer than the clients'
+/// idle timeout, so no client sends a request on a connection that the server is closing.
+const IDLE_CONNECTION_TIMEOUT: &str = "95s";
+/// The period over which a slot closes its watches during shutdown. They are spread out because
+/// each one reconnects to the other slot, which has just become the leader.
+const WATCH_GRACE_PERIOD: &str = "10s";
+/// How long a Go kcp reports that it is not ready before it shuts down.
 const KCP_SHUTDOWN_DELAY: &str = "2s";
 
-/// The arguments of a slot's server. `store` is what it gets as `--etcd-servers`: for a Go kcp the
-/// endpoint of its own.
+/// Returns the arguments for a slot's server. `store` is the value of `--etcd-servers`. For a Go
+/// kcp, that is the slot's store endpoint.
 pub fn server(
     program: &Program,
     root: &Path,
     store: &str,
     public_url: &str,
-) -> Result<Vec<String>, Unusable> {
+) -> Result<Vec<String>, InvalidConfig> {
     let host = host_of(public_url)?;
     let mut argv = vec![
         "start".to_owned(),
@@ -38,18 +38,18 @@ pub fn server(
         argv.push(format!("--{flag}={public_url}"));
     }
     match program.kind {
-        Kind::Ferroplane => argv.extend([
-            format!("--shutdown-idle-connections={IDLE_CONNECTIONS}"),
-            format!("--shutdown-watch-termination-grace-period={WATCHES_END}"),
+        ServerKind::Ferroplane => argv.extend([
+            format!("--shutdown-idle-connections={IDLE_CONNECTION_TIMEOUT}"),
+            format!("--shutdown-watch-termination-grace-period={WATCH_GRACE_PERIOD}"),
         ]),
-        Kind::Kcp => argv.push(format!("--shutdown-delay-duration={KCP_SHUTDOWN_DELAY}")),
+        ServerKind::Kcp => argv.push(format!("--shutdown-delay-duration={KCP_SHUTDOWN_DELAY}")),
     }
     argv.extend(program.flags.iter().cloned());
     Ok(argv)
 }
 
-/// The arguments of the endpoint that a Go kcp uses in kine's place. It asks nobody who they are,
-/// so it listens where only its own user comes.
+/// Returns the arguments for the store endpoint that a Go kcp uses instead of kine. The endpoint
+/// has no authentication, so it listens on a Unix socket that only its own user can reach.
 pub fn store_endpoint(store: &str, socket: &Path) -> Vec<String> {
     vec![
         "store".into(),
@@ -64,17 +64,16 @@ mod tests {
     use super::*;
     use expect_test::{Expect, expect};
 
-    fn check(kind: Kind, store: &str, want: Expect) {
+    fn check(kind: ServerKind, store: &str, expected: Expect) {
         let program = Program { kind, binary: "/bin/x".into(), flags: vec!["-v=4".into()] };
         let argv = server(&program, Path::new("/s/slots/b/root"), store, "https://[::1]:6443");
-        want.assert_eq(&argv.expect("a good URL").join("\n"));
+        expected.assert_eq(&argv.expect("a valid URL").join("\n"));
     }
 
-    /// The seed's TestTheSlotArgvCarriesLeaderElectionAndTheFrontURL.
     #[test]
     fn the_slot_argv_carries_leader_election_and_the_front_url() {
         check(
-            Kind::Ferroplane,
+            ServerKind::Ferroplane,
             "sqlite:///s/state.db",
             expect![[r#"
                 start
@@ -93,7 +92,7 @@ mod tests {
                 -v=4"#]],
         );
         check(
-            Kind::Kcp,
+            ServerKind::Kcp,
             "unix:///s/slots/b/store.sock",
             expect![[r#"
                 start

@@ -1,149 +1,162 @@
-//! The beginning of a roll: what was asked, checked against what there is, before anything is done.
+//! Validates a roll request against the current state, before anything is changed.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use fp_front::control::Status;
-use fp_front::{Kind, SlotName};
+use fp_front::control::FrontStatus;
+use fp_front::{ServerKind, SlotName};
 
-use crate::config::{self, Config, Program, Unusable};
+use crate::compatibility;
+use crate::config::{self, Config, InvalidConfig, Program};
 use crate::files;
-use crate::journal::{Journal, Old, Spec};
+use crate::journal::{Journal, NewSlot, OldSlot};
+use crate::key_material;
 use crate::layout::{self, Layout};
-use crate::material;
-use crate::pair;
 use crate::process::{self, Process, Role};
 use crate::program;
 
-/// What the caller asks for; what is not said is as in the last roll.
+/// The options for a roll. Unset options keep their values from the previous roll.
 #[derive(Clone, Debug, Default)]
 pub struct Request {
     pub binary: Option<PathBuf>,
-    /// The program that asks, which runs in the first slot unless another is named.
+    /// The currently running binary. The first roll uses it unless `binary` is set.
     pub own_binary: PathBuf,
-    pub kind: Option<Kind>,
+    pub kind: Option<ServerKind>,
     pub flags: Option<Vec<String>>,
     pub store: Option<String>,
     pub password_file: Option<PathBuf>,
     pub public_url: Option<String>,
     pub outage: bool,
-    /// A second slot is kept ready.
+    /// Whether to keep a standby slot running.
     pub standby: Option<bool>,
-    /// A roll that is not finished goes back.
-    pub go_back: bool,
-    /// Names this roll.
+    /// Roll back an unfinished roll.
+    pub roll_back: bool,
+    /// A unique ID for this roll.
     pub id: String,
 }
 
-/// Why nothing is done.
+/// The reason a roll cannot start.
 #[derive(Debug, thiserror::Error)]
-pub enum Refused {
+pub enum PreflightError {
     #[error(transparent)]
     File(#[from] files::Error),
     #[error(transparent)]
-    Unusable(#[from] Unusable),
+    InvalidConfig(#[from] InvalidConfig),
     #[error(transparent)]
-    Material(#[from] material::Error),
+    Material(#[from] key_material::Error),
     #[error(transparent)]
     Process(#[from] process::Error),
-    #[error("--to={binary}: {why}", binary = binary.display())]
-    Binary { binary: PathBuf, why: String },
+    #[error("--to={binary}: {reason}", binary = binary.display())]
+    Binary { binary: PathBuf, reason: String },
     #[error(
-        "slot {slot} is live, but no roll has made it: flip to a slot of a roll's, or begin in a new folder"
+        "slot {slot} is live but was not started by a roll: flip to a slot that was, or use a \
+         new state directory"
     )]
-    Strange { slot: SlotName },
+    UnmanagedSlot { slot: SlotName },
     #[error(
-        "--store={asked}: the slots serve {have}; to move the store, stop the supervisor and all slots first"
+        "--store={requested}: the slots are using {current}; to move the store, stop the supervisor \
+         and all slots first"
     )]
-    OtherStore { asked: String, have: String },
+    StoreChanged { requested: String, current: String },
     #[error(
-        "a roll to {to} is not finished: run `ferroplane roll` without other options to finish it, or with --back to go back"
+        "a roll to {to} is not finished: run `ferroplane roll` without other options to finish \
+         it, or with --back to roll back"
     )]
     Unfinished { to: String },
     #[error(
-        "there is no unfinished roll to go back from; to downgrade, run `ferroplane roll --to=<old program>`"
+        "there is no unfinished roll to undo; to downgrade, run `ferroplane roll --to=<old \
+         binary>`"
     )]
-    NothingToGoBack,
+    NothingToRollBack,
     #[error(
-        "--etcd-prefix={new}: the live slot has {old}, and would not see what the new one writes"
+        "--etcd-prefix={new}: the live slot uses {old} and would not see the new slot's writes"
     )]
-    Prefix { old: String, new: String },
-    #[error("every slot is held by a process that still ends: {}", names.join(", "))]
-    NoSlot { names: Vec<String> },
+    PrefixChanged { old: String, new: String },
+    #[error("no slot is free; these slots are still shutting down: {}", names.join(", "))]
+    NoFreeSlot { names: Vec<String> },
     #[error(
-        "--with-outage goes back by way of the backup, which {store} cannot be given: only an SQLite file can"
+        "--with-outage requires an SQLite store, because a rollback cannot restore the backup \
+         to {store}"
     )]
     OutageStore { store: String },
     #[error(transparent)]
-    Pair(#[from] pair::Error),
+    Compatibility(#[from] compatibility::Error),
 }
 
-/// What the roll is about: a new one, or the one that is not finished. Nothing is written.
-pub fn begin(layout: &Layout, request: &Request, front: &Status) -> Result<Journal, Refused> {
+/// Returns the journal of the unfinished roll if there is one, and otherwise builds a new journal.
+/// Writes nothing to disk.
+pub fn begin(
+    layout: &Layout,
+    request: &Request,
+    front: &FrontStatus,
+) -> Result<Journal, PreflightError> {
     if let Some(mut journal) = Journal::read(&layout.journal())? {
         let binary = &journal.new.program.binary;
-        let same = |asked: &PathBuf| asked.canonicalize().is_ok_and(|asked| asked == *binary);
-        if request.binary.as_ref().is_some_and(|asked| !same(asked))
-            || changes(request, &journal.config)
+        let same = |requested: &PathBuf| {
+            requested.canonicalize().is_ok_and(|requested| requested == *binary)
+        };
+        if request.binary.as_ref().is_some_and(|requested| !same(requested))
+            || changes_config(request, &journal.config)
         {
-            return Err(Refused::Unfinished { to: binary.display().to_string() });
+            return Err(PreflightError::Unfinished { to: binary.display().to_string() });
         }
-        if request.go_back && journal.failure.is_none() {
-            journal.failure = Some("it was asked to go back".into());
+        if request.roll_back && journal.failure.is_none() {
+            journal.failure = Some("a rollback was requested".into());
         }
         return Ok(journal);
     }
-    let kept = Config::read(&layout.config())?;
-    let config = settle(layout, request, kept.as_ref(), front)?;
-    if request.go_back {
-        return Err(Refused::NothingToGoBack);
+    let saved = Config::read(&layout.config())?;
+    let config = resolve_config(layout, request, saved.as_ref(), front)?;
+    if request.roll_back {
+        return Err(PreflightError::NothingToRollBack);
     }
-    let old = old_slot(layout, kept.as_ref(), front)?;
+    let old = old_slot(layout, saved.as_ref(), front)?;
     if let Some(old) = &old {
         check_prefix(&old.program, &config.program)?;
         let live = layout.slot(&old.slot);
-        material::check_live(layout, &live)?;
+        key_material::check_live(layout, &live)?;
         match request.outage {
             false => {
-                let runs = Process::new(&live, Role::Server).program(&old.program.binary)?;
-                let old = Program { binary: runs, ..old.program.clone() };
-                pair::check(&old, &config.program)?;
+                let running_binary =
+                    Process::new(&live, Role::Server).running_binary(&old.program.binary)?;
+                let old = Program { binary: running_binary, ..old.program.clone() };
+                compatibility::check(&old, &config.program)?;
             }
             true if config::sqlite_file(&config.store).is_none() => {
-                let store = config::shown_store(&config.store);
-                return Err(Refused::OutageStore { store });
+                let store = config::redact_store(&config.store);
+                return Err(PreflightError::OutageStore { store });
             }
             true => {}
         }
     }
-    let second = running_standby(layout, kept.as_ref(), front)?;
-    let same = kept.as_ref().is_some_and(|kept| kept.program == config.program);
+    let standby = running_standby(layout, saved.as_ref(), front)?;
+    let same = saved.as_ref().is_some_and(|saved| saved.program == config.program);
     let mut taken: Vec<SlotName> = old.iter().map(|old| old.slot.clone()).collect();
     let dead = old.as_ref().is_some_and(|old| !old.ran);
-    // The second slot is there for the death of the first.
-    let takes_over = second.clone().filter(|_| dead && same && !request.outage);
-    let slot = match &takes_over {
+    // If the live slot has died, promote the standby instead of starting a new slot.
+    let promoted = standby.clone().filter(|_| dead && same && !request.outage);
+    let slot = match &promoted {
         Some(slot) => slot.clone(),
         None => free_slot(layout, &taken)?,
     };
     taken.push(slot.clone());
-    let new = Spec { slot, program: config.program.clone() };
+    let new = NewSlot { slot, program: config.program.clone() };
     let outage = request.outage && old.is_some();
     let mut journal = Journal::new(request.id.clone(), config, old, new, outage);
-    journal.cool = second.filter(|_| takes_over.is_none());
+    journal.cool = standby.filter(|_| promoted.is_none());
     journal.warm = journal.config.standby.then(|| free_slot(layout, &taken)).transpose()?;
-    if takes_over.is_some() {
-        // It runs the program that was live, and time counts.
+    if promoted.is_some() {
+        // Skip the preparation: the standby already runs the same binary, and clients are waiting.
         let done = &mut journal.done;
         (done.backed_up, done.material, done.begun, done.started) = (true, true, true, true);
     }
     Ok(journal)
 }
 
-/// Whether a request asks for other settings than an unfinished roll has.
-fn changes(request: &Request, config: &Config) -> bool {
+/// Returns whether the request differs from the settings of the unfinished roll.
+fn changes_config(request: &Request, config: &Config) -> bool {
     request.flags.as_ref().is_some_and(|flags| *flags != config.program.flags)
         || request.store.as_ref().is_some_and(|store| *store != config.store)
         || request
@@ -154,142 +167,149 @@ fn changes(request: &Request, config: &Config) -> bool {
         || (request.password_file.is_some() && request.password_file != config.password_file)
 }
 
-/// While slots run, only the password and the TLS options may change: another address could be
-/// another database, and writes would be lost.
+/// While any slot is running, only the password and the TLS options may change. A different address
+/// could be a different database, and writes would be lost.
 fn may_replace_store(layout: &Layout, old: &str, new: &str) -> bool {
-    let place = |store: &str| {
-        let shown = config::shown_store(store);
+    let location = |store: &str| {
+        let shown = config::redact_store(store);
         shown.split(['?', '&']).filter(|part| !part.starts_with("ssl")).collect::<String>()
     };
     let is_down =
-        |slot| Process::new(&layout.slot(&slot), Role::Server).runs().is_ok_and(|runs| !runs);
-    place(old) == place(new) || layout::slot_names().all(is_down)
+        |slot| Process::new(&layout.slot(&slot), Role::Server).is_running().is_ok_and(|runs| !runs);
+    location(old) == location(new) || layout::slot_names().all(is_down)
 }
 
 fn running_standby(
     layout: &Layout,
-    kept: Option<&Config>,
-    front: &Status,
-) -> Result<Option<SlotName>, Refused> {
-    let Some(slot) = kept.and_then(|kept| kept.standby_slot(front)) else { return Ok(None) };
-    let runs = Process::new(&layout.slot(&slot), Role::Server).runs()?;
+    saved: Option<&Config>,
+    front: &FrontStatus,
+) -> Result<Option<SlotName>, PreflightError> {
+    let Some(slot) = saved.and_then(|saved| saved.standby_slot(front)) else { return Ok(None) };
+    let runs = Process::new(&layout.slot(&slot), Role::Server).is_running()?;
     Ok(runs.then_some(slot))
 }
 
-/// What was asked, over what is kept.
-fn settle(
+/// Merges the request into the saved configuration and validates the result.
+fn resolve_config(
     layout: &Layout,
     request: &Request,
-    kept: Option<&Config>,
-    front: &Status,
-) -> Result<Config, Refused> {
-    let store = match (&request.store, kept) {
-        (Some(asked), Some(kept)) if !may_replace_store(layout, &kept.store, asked) => {
-            let [asked, have] = [asked, &kept.store].map(|store| config::shown_store(store));
-            return Err(Refused::OtherStore { asked, have });
+    saved: Option<&Config>,
+    front: &FrontStatus,
+) -> Result<Config, PreflightError> {
+    let store = match (&request.store, saved) {
+        (Some(requested), Some(saved)) if !may_replace_store(layout, &saved.store, requested) => {
+            let [requested, current] =
+                [requested, &saved.store].map(|store| config::redact_store(store));
+            return Err(PreflightError::StoreChanged { requested, current });
         }
-        (Some(asked), _) => asked.clone(),
-        (None, Some(kept)) => kept.store.clone(),
-        (None, None) => return Err(Unusable::NoStore.into()),
+        (Some(requested), _) => requested.clone(),
+        (None, Some(saved)) => saved.store.clone(),
+        (None, None) => return Err(InvalidConfig::NoStore.into()),
     };
     config::check_store(&store, &layout.slots())?;
-    let public_url = match (&request.public_url, kept) {
+    let public_url = match (&request.public_url, saved) {
         (Some(url), _) => url.trim_end_matches('/').to_owned(),
-        (None, Some(kept)) => kept.public_url.clone(),
+        (None, Some(saved)) => saved.public_url.clone(),
         (None, None) => listen_url(front.listen)?,
     };
     config::host_of(&public_url)?;
-    let program = program(request, kept)?;
+    let program = resolve_program(request, saved)?;
     config::check_flags(&program.flags)?;
-    let standby = request.standby.or(kept.map(|kept| kept.standby)).unwrap_or(false);
+    let standby = request.standby.or(saved.map(|saved| saved.standby)).unwrap_or(false);
     let password_file =
-        request.password_file.clone().or(kept.and_then(|kept| kept.password_file.clone()));
+        request.password_file.clone().or(saved.and_then(|saved| saved.password_file.clone()));
     if password_file.is_some() && !store.starts_with("postgres") {
-        return Err(Unusable::PasswordFile.into());
+        return Err(InvalidConfig::PasswordFile.into());
     }
     let config = Config { store, password_file, public_url, program, standby, warm: None };
     config.store_and_password()?;
     Ok(config)
 }
 
-fn listen_url(listen: SocketAddr) -> Result<String, Unusable> {
+fn listen_url(listen: SocketAddr) -> Result<String, InvalidConfig> {
     match listen.ip().is_unspecified() {
-        true => Err(Unusable::NoUrl { listen: listen.to_string() }),
+        true => Err(InvalidConfig::NoUrl { listen: listen.to_string() }),
         false => Ok(format!("https://{listen}")),
     }
 }
 
-fn program(request: &Request, kept: Option<&Config>) -> Result<Program, Refused> {
-    let kept = kept.map(|kept| &kept.program);
-    let binary = match (&request.binary, kept) {
+fn resolve_program(request: &Request, saved: Option<&Config>) -> Result<Program, PreflightError> {
+    let saved = saved.map(|saved| &saved.program);
+    let binary = match (&request.binary, saved) {
         (Some(binary), _) => binary.clone(),
-        (None, Some(kept)) => kept.binary.clone(),
+        (None, Some(saved)) => saved.binary.clone(),
         (None, None) => request.own_binary.clone(),
     };
-    let wrong = |why: String| Refused::Binary { binary: binary.clone(), why };
-    let found = std::fs::metadata(&binary).map_err(|e| wrong(e.to_string()))?;
-    if !found.is_file() || found.permissions().mode() & 0o111 == 0 {
-        return Err(wrong("it is no program".into()));
+    let invalid = |reason: String| PreflightError::Binary { binary: binary.clone(), reason };
+    let metadata = std::fs::metadata(&binary).map_err(|e| invalid(e.to_string()))?;
+    if !metadata.is_file() || metadata.permissions().mode() & 0o111 == 0 {
+        return Err(invalid("not an executable file".into()));
     }
-    let real = binary.canonicalize().map_err(|e| wrong(e.to_string()))?;
-    let kind = match (request.kind, kept) {
+    let canonical = binary.canonicalize().map_err(|e| invalid(e.to_string()))?;
+    let kind = match (request.kind, saved) {
         (Some(kind), _) => kind,
-        (None, Some(kept)) if request.binary.is_none() => kept.kind,
-        (None, _) => Kind::Ferroplane,
+        (None, Some(saved)) if request.binary.is_none() => saved.kind,
+        (None, _) => ServerKind::Ferroplane,
     };
-    let flags = match (&request.flags, kept) {
+    let flags = match (&request.flags, saved) {
         (Some(flags), _) => flags.clone(),
-        // Flags of one program may mean nothing to another.
-        (None, Some(kept)) if kept.kind == kind => kept.flags.clone(),
+        // Ferroplane and Go kcp accept different flags, so only reuse them for the same kind.
+        (None, Some(saved)) if saved.kind == kind => saved.flags.clone(),
         (None, _) => Vec::new(),
     };
-    Ok(Program { kind, binary: real, flags })
+    Ok(Program { kind, binary: canonical, flags })
 }
 
-/// Two slots under different prefixes would share a store and nothing in it.
-fn check_prefix(old: &Program, new: &Program) -> Result<(), Refused> {
+/// Checks that both slots use the same `--etcd-prefix`. Otherwise they would not see each other's
+/// data.
+fn check_prefix(old: &Program, new: &Program) -> Result<(), PreflightError> {
     let prefix = |program: &Program| {
-        let given = |flag: &String| {
+        let parse_flag = |flag: &String| {
             flag.trim_start_matches('-').strip_prefix("etcd-prefix=").map(str::to_owned)
         };
-        program.flags.iter().filter_map(given).next_back().unwrap_or_else(|| "/registry".into())
+        program
+            .flags
+            .iter()
+            .filter_map(parse_flag)
+            .next_back()
+            .unwrap_or_else(|| "/registry".into())
     };
     let (old, new) = (prefix(old), prefix(new));
     let same = old.trim_matches('/') == new.trim_matches('/');
-    if same { Ok(()) } else { Err(Refused::Prefix { old, new }) }
+    if same { Ok(()) } else { Err(PreflightError::PrefixChanged { old, new }) }
 }
 
-/// The slot that serves, if there is one.
+/// Returns the live slot, if there is one.
 fn old_slot(
     layout: &Layout,
-    kept: Option<&Config>,
-    front: &Status,
-) -> Result<Option<Old>, Refused> {
+    saved: Option<&Config>,
+    front: &FrontStatus,
+) -> Result<Option<OldSlot>, PreflightError> {
     let Some(slot) = &front.live else { return Ok(None) };
-    let folder = layout.slot(slot);
-    let Some(kept) = kept.filter(|_| folder.root().is_dir()) else {
-        return Err(Refused::Strange { slot: slot.clone() });
+    let dir = layout.slot(slot);
+    let Some(saved) = saved.filter(|_| dir.root().is_dir()) else {
+        return Err(PreflightError::UnmanagedSlot { slot: slot.clone() });
     };
-    let ran = Process::new(&folder, Role::Server).runs()?;
+    let ran = Process::new(&dir, Role::Server).is_running()?;
     let program =
-        if ran { kept.program.clone() } else { program::last_rolled(layout, &kept.program) };
-    Ok(Some(Old { slot: slot.clone(), program, ran }))
+        if ran { saved.program.clone() } else { program::last_rolled(layout, &saved.program) };
+    Ok(Some(OldSlot { slot: slot.clone(), program, ran }))
 }
 
-/// A slot that nothing runs in. A process that still ends keeps its own.
-pub(crate) fn free_slot(layout: &Layout, taken: &[SlotName]) -> Result<SlotName, Refused> {
-    let mut held = BTreeSet::new();
+/// Returns a slot with no running process. A process that is still shutting down occupies its slot.
+pub(crate) fn free_slot(layout: &Layout, taken: &[SlotName]) -> Result<SlotName, PreflightError> {
+    let mut occupied = BTreeSet::new();
     for slot in layout::slot_names() {
         if taken.contains(&slot) {
             continue;
         }
-        let folder = layout.slot(&slot);
-        let roles = [Role::Server, Role::Store].map(|role| Process::new(&folder, role).runs());
+        let dir = layout.slot(&slot);
+        let roles = [Role::Server, Role::Store].map(|role| Process::new(&dir, role).is_running());
         let [server, store] = roles;
         if !server? && !store? {
             return Ok(slot);
         }
-        held.insert(slot.to_string());
+        occupied.insert(slot.to_string());
     }
-    Err(Refused::NoSlot { names: held.into_iter().collect() })
+    Err(PreflightError::NoFreeSlot { names: occupied.into_iter().collect() })
 }

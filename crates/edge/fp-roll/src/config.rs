@@ -1,12 +1,12 @@
-//! What a roll is told once and keeps: `roll.json`.
+//! The settings that persist between rolls in `roll.json`.
 
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use fp_base::url;
-use fp_front::control::Status;
-use fp_front::{Kind, SlotName};
+use fp_front::control::FrontStatus;
+use fp_front::{ServerKind, SlotName};
 
 use crate::files::{self, Error};
 use crate::limits;
@@ -14,20 +14,21 @@ use crate::limits;
 const FORMAT: &str = "kcp-roll";
 const VERSION: u64 = 1;
 
-/// The answers that later rolls need not be given again.
+/// The settings that later rolls inherit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
-    /// The store of all slots, as `--etcd-servers` says it; outside every slot's root.
+    /// The store that all slots share, as an `--etcd-servers` value. It must be outside the slot
+    /// directories.
     pub store: String,
     /// A file with the password of a PostgreSQL store. It is read whenever a process starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_file: Option<PathBuf>,
-    /// What clients and stored objects call the front, without a slash at its end.
+    /// The front's URL as it appears to clients and in stored objects, without a trailing slash.
     pub public_url: String,
-    /// What runs in the slots from the last roll on.
+    /// The server that the most recent roll deployed.
     pub program: Program,
-    /// A second slot is kept ready.
+    /// Whether to keep a standby slot running.
     #[serde(default)]
     pub standby: bool,
     /// The slot that was started as the standby.
@@ -35,50 +36,52 @@ pub struct Config {
     pub warm: Option<SlotName>,
 }
 
-/// What is started in a slot.
+/// The binary and flags to run in a slot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Program {
-    pub kind: Kind,
+    pub kind: ServerKind,
     pub binary: PathBuf,
-    /// Flags of `start` besides those that every slot gets.
+    /// Flags for `start`, in addition to the ones that the roll sets.
     pub flags: Vec<String>,
 }
 
-/// Why an answer cannot be used.
+/// An invalid setting.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unusable {
-    #[error("the store is not known: give it with --store=sqlite://<file> or postgres://...")]
+pub enum InvalidConfig {
+    #[error("no store is configured: pass --store=sqlite://<file> or postgres://...")]
     NoStore,
-    #[error("--store={store}: it lies inside of {folder}, where only one slot would have it")]
-    StoreInside { store: String, folder: String },
-    #[error("--store={store}: the file's name must begin with a slash")]
+    #[error("--store={store}: the file must be outside {dir}, so that all slots can share it")]
+    StoreInside { store: String, dir: String },
+    #[error("--store={store}: the file path must be absolute")]
     StoreRelative { store: String },
     #[error(
-        "--store={store}: is not a store outside the slot directories; use sqlite://<file>, postgres://... or https://<etcd>"
+        "--store={store}: slots cannot share this kind of store; use sqlite://<file>, \
+         postgres://... or https://<etcd>"
     )]
     StoreKind { store: String },
     #[error("--store-password-file only applies to a postgres:// store")]
     PasswordFile,
-    #[error("--public-url={url}: is not of the form https://<host>[:<port>]")]
+    #[error("--public-url={url}: must have the form https://<host>[:<port>]")]
     Url { url: String },
-    #[error("the front listens on {listen}: say with --public-url what clients call it")]
+    #[error("the front listens on {listen}: set --public-url to the URL that clients use")]
     NoUrl { listen: String },
-    #[error("{flag}: every slot gets it from the roll")]
-    Flag { flag: String },
-    #[error("{flag}: write a flag of start and its value in one, as --flag=value")]
-    Apart { flag: String },
-    #[error("there are more than {max} flags for start")]
-    ManyFlags { max: usize },
+    #[error("{flag}: this flag is managed by the roll and cannot be overridden")]
+    ReservedFlag { flag: String },
+    #[error("{flag}: write each server flag as a single argument, like --flag=value")]
+    SeparateValue { flag: String },
+    #[error("at most {max} server flags are allowed")]
+    TooManyFlags { max: usize },
 }
 
 impl Config {
-    /// The standby's slot. A failover or a flip by hand swaps it with the live one.
-    pub fn standby_slot(&self, front: &Status) -> Option<SlotName> {
+    /// Returns the standby slot. A failover or a manual flip swaps it with the live slot.
+    pub fn standby_slot(&self, front: &FrontStatus) -> Option<SlotName> {
         if self.warm == front.live { front.standby.clone() } else { self.warm.clone() }
     }
 
-    /// The store as a command line may show it, and its password.
+    /// Returns the store URL without its password, which is safe for a command line, and the
+    /// password.
     pub fn store_and_password(&self) -> Result<(String, Option<String>), Error> {
         let (store, password) = split_password(&self.store);
         let Some(path) = &self.password_file else { return Ok((store, password)) };
@@ -96,40 +99,41 @@ impl Config {
     }
 }
 
-/// Checks that a store is one that two slots can share. `slots` is the folder of the slots.
-pub fn check_store(store: &str, slots: &Path) -> Result<(), Unusable> {
-    let shown = || shown_store(store);
+/// Checks that two slots can share the store. `slots` is the directory that contains the slots.
+pub fn check_store(store: &str, slots: &Path) -> Result<(), InvalidConfig> {
+    let redacted = || redact_store(store);
     let (scheme, rest) =
-        store.split_once("://").ok_or_else(|| Unusable::StoreKind { store: shown() })?;
+        store.split_once("://").ok_or_else(|| InvalidConfig::StoreKind { store: redacted() })?;
     match scheme {
         "sqlite" => {
             let file = Path::new(rest.split('?').next().unwrap_or_default());
             if !file.is_absolute() {
-                return Err(Unusable::StoreRelative { store: shown() });
+                return Err(InvalidConfig::StoreRelative { store: redacted() });
             }
-            if lies_inside(file, slots) {
-                let folder = slots.display().to_string();
-                return Err(Unusable::StoreInside { store: shown(), folder });
+            if is_inside(file, slots) {
+                let dir = slots.display().to_string();
+                return Err(InvalidConfig::StoreInside { store: redacted(), dir });
             }
             Ok(())
         }
         "postgres" | "postgresql" | "http" | "https" => Ok(()),
-        _ => Err(Unusable::StoreKind { store: shown() }),
+        _ => Err(InvalidConfig::StoreKind { store: redacted() }),
     }
 }
 
-/// Links are followed as far as there is something to follow.
-fn lies_inside(file: &Path, folder: &Path) -> bool {
+/// Returns whether `file` is inside `dir`. Symlinks are resolved in the part of each path that
+/// exists.
+fn is_inside(file: &Path, dir: &Path) -> bool {
     let real = |path: &Path| {
-        let there = path.ancestors().find_map(|a| Some((a, a.canonicalize().ok()?)));
-        there.and_then(|(a, real)| Some(real.join(path.strip_prefix(a).ok()?)))
+        let existing = path.ancestors().find_map(|a| Some((a, a.canonicalize().ok()?)));
+        existing.and_then(|(a, real)| Some(real.join(path.strip_prefix(a).ok()?)))
     };
     let file = real(file).unwrap_or_else(|| file.to_owned());
-    file.starts_with(real(folder).unwrap_or_else(|| folder.to_owned()))
+    file.starts_with(real(dir).unwrap_or_else(|| dir.to_owned()))
 }
 
-/// A store without its password.
-pub fn shown_store(store: &str) -> String {
+/// Returns the store URL without its password.
+pub fn redact_store(store: &str) -> String {
     split_password(store).0
 }
 
@@ -141,33 +145,36 @@ pub fn split_password(store: &str) -> (String, Option<String>) {
     split.unwrap_or_else(|| (store.to_owned(), None))
 }
 
-/// The file of an SQLite store.
+/// Returns the database file if the store is SQLite.
 pub fn sqlite_file(store: &str) -> Option<&Path> {
     let rest = store.strip_prefix("sqlite://")?;
     Some(Path::new(rest.split('?').next().unwrap_or_default()))
 }
 
-/// Host and port of a public URL; the port is 443 where none is named.
-pub fn host_of(url: &str) -> Result<&str, Unusable> {
-    let wrong = || Unusable::Url { url: url.to_owned() };
-    let authority = url.strip_prefix("https://").ok_or_else(wrong)?;
+/// Validates a public URL and returns its host.
+pub fn host_of(url: &str) -> Result<&str, InvalidConfig> {
+    let invalid = || InvalidConfig::Url { url: url.to_owned() };
+    let authority = url.strip_prefix("https://").ok_or_else(invalid)?;
     let (host, port) = match authority.strip_prefix('[') {
         Some(rest) => {
-            let (host, port) = rest.split_once(']').ok_or_else(wrong)?;
-            (host, port.strip_prefix(':').or(port.is_empty().then_some("443")).ok_or_else(wrong)?)
+            let (host, port) = rest.split_once(']').ok_or_else(invalid)?;
+            (host, port.strip_prefix(':').or(port.is_empty().then_some("443")).ok_or_else(invalid)?)
         }
         None => authority.split_once(':').unwrap_or((authority, "443")),
     };
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | ':');
-    match !host.is_empty() && host.chars().all(fits) && port.parse::<u16>().is_ok_and(|p| p > 0) {
+    let is_host_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | ':');
+    match !host.is_empty()
+        && host.chars().all(is_host_char)
+        && port.parse::<u16>().is_ok_and(|p| p > 0)
+    {
         true => Ok(host),
-        false => Err(wrong()),
+        false => Err(invalid()),
     }
 }
 
-/// Refuses flags that would take a slot out of the pair.
-pub fn check_flags(flags: &[String]) -> Result<(), Unusable> {
-    const OWN: [&str; 19] = [
+/// Rejects flags that would conflict with the blue/green setup.
+pub fn check_flags(flags: &[String]) -> Result<(), InvalidConfig> {
+    const RESERVED: [&str; 19] = [
         "root-directory",
         "bind-address",
         "secure-port",
@@ -189,16 +196,16 @@ pub fn check_flags(flags: &[String]) -> Result<(), Unusable> {
         "profiler-address",
     ];
     if flags.len() > limits::START_FLAGS_MAX {
-        return Err(Unusable::ManyFlags { max: limits::START_FLAGS_MAX });
+        return Err(InvalidConfig::TooManyFlags { max: limits::START_FLAGS_MAX });
     }
     for flag in flags {
-        // A value that stands alone could be taken for anything.
+        // We cannot tell which flag a separate value belongs to.
         if !flag.starts_with('-') {
-            return Err(Unusable::Apart { flag: flag.clone() });
+            return Err(InvalidConfig::SeparateValue { flag: flag.clone() });
         }
         let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
-        if OWN.contains(&name) {
-            return Err(Unusable::Flag { flag: flag.clone() });
+        if RESERVED.contains(&name) {
+            return Err(InvalidConfig::ReservedFlag { flag: flag.clone() });
         }
     }
     Ok(())
@@ -210,7 +217,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn stores_lie_outside_of_the_slots() {
+    fn store_must_be_shareable() {
         let mut out = String::new();
         for store in [
             "sqlite:///var/lib/kcp/state.db?_journal=WAL",
@@ -222,18 +229,18 @@ mod tests {
             "mysql://user@host",
         ] {
             out += &match check_store(store, Path::new("/var/lib/kcp/slots")) {
-                Ok(()) => format!("{}: yes\n", shown_store(store)),
+                Ok(()) => format!("{}: yes\n", redact_store(store)),
                 Err(error) => format!("{error}\n"),
             };
         }
         expect![[r#"
             sqlite:///var/lib/kcp/state.db?_journal=WAL: yes
-            --store=sqlite:///var/lib/kcp/slots/a/root/state.db: it lies inside of /var/lib/kcp/slots, where only one slot would have it
-            --store=sqlite://state.db: the file's name must begin with a slash
+            --store=sqlite:///var/lib/kcp/slots/a/root/state.db: the file must be outside /var/lib/kcp/slots, so that all slots can share it
+            --store=sqlite://state.db: the file path must be absolute
             postgres://user@host/kcp: yes
             https://host:2379: yes
-            --store=embedded: is not a store outside the slot directories; use sqlite://<file>, postgres://... or https://<etcd>
-            --store=mysql://user@host: is not a store outside the slot directories; use sqlite://<file>, postgres://... or https://<etcd>
+            --store=embedded: slots cannot share this kind of store; use sqlite://<file>, postgres://... or https://<etcd>
+            --store=mysql://user@host: slots cannot share this kind of store; use sqlite://<file>, postgres://... or https://<etcd>
         "#]]
         .assert_eq(&out);
     }
@@ -259,17 +266,17 @@ mod tests {
     }
 
     #[test]
-    fn a_link_does_not_hide_where_a_store_lies() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let slots = folder.path().join("slots");
-        std::fs::create_dir_all(slots.join("a/root")).expect("make a folder");
-        std::os::unix::fs::symlink(slots.join("a/root"), folder.path().join("x")).expect("link");
-        let store = format!("sqlite://{}/x/state.db", folder.path().display());
-        assert!(matches!(check_store(&store, &slots), Err(Unusable::StoreInside { .. })));
+    fn detects_store_inside_slots_through_symlink() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let slots = dir.path().join("slots");
+        std::fs::create_dir_all(slots.join("a/root")).expect("create a directory");
+        std::os::unix::fs::symlink(slots.join("a/root"), dir.path().join("x")).expect("link");
+        let store = format!("sqlite://{}/x/state.db", dir.path().display());
+        assert!(matches!(check_store(&store, &slots), Err(InvalidConfig::StoreInside { .. })));
     }
 
     #[test]
-    fn public_urls_have_a_host() {
+    fn parses_host_from_public_url() {
         let mut out = String::new();
         for url in [
             "https://127.0.0.1:6443",
@@ -305,14 +312,20 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_the_roll_are_refused() {
+    fn rejects_reserved_flags() {
         let check = |flags: &[&str]| {
             check_flags(&flags.iter().map(|f| (*f).to_owned()).collect::<Vec<_>>())
         };
         assert_eq!(check(&["-v=4", "--shutdown-delay-duration=1s"]), Ok(()));
-        assert!(matches!(check(&["--secure-port=1"]), Err(Unusable::Flag { .. })));
-        assert!(matches!(check(&["-v=4", "--etcd-servers"]), Err(Unusable::Flag { .. })));
-        assert!(matches!(check(&["--etcd-prefix", "/x"]), Err(Unusable::Apart { .. })));
-        assert!(matches!(check(&["-v=4"; 65]), Err(Unusable::ManyFlags { .. })));
+        assert!(matches!(check(&["--secure-port=1"]), Err(InvalidConfig::ReservedFlag { .. })));
+        assert!(matches!(
+            check(&["-v=4", "--etcd-servers"]),
+            Err(InvalidConfig::ReservedFlag { .. })
+        ));
+        assert!(matches!(
+            check(&["--etcd-prefix", "/x"]),
+            Err(InvalidConfig::SeparateValue { .. })
+        ));
+        assert!(matches!(check(&["-v=4"; 65]), Err(InvalidConfig::TooManyFlags { .. })));
     }
 }

@@ -1,34 +1,35 @@
-//! What a roll and the supervisor work with.
+//! The context shared by rolls and the supervisor.
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use fp_front::control::{Client as Front, ClientError, Status};
+use fp_front::control::{Client as Front, ClientError, FrontStatus};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::events::Events;
 use crate::layout::Layout;
 use crate::limits;
 
-/// What the caller decides of a roll besides where it leads.
+/// Settings that control how a roll runs. They are not persisted.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// This program, which becomes a slot's and makes backups.
+    /// The path of this binary, which runs backups and store endpoints.
     pub exec: PathBuf,
-    /// How long a new slot may take to be ready.
+    /// How long a new slot may take to become ready.
     pub ready_timeout: Duration,
-    /// How long a probe may take to be Ready; `None` for what the program that leads needs.
+    /// How long the probe workspace may take to become Ready. With `None`, the timeout depends on
+    /// which kind of server is the leader.
     pub probe_timeout: Option<Duration>,
-    /// The end of the old process is waited for.
+    /// Whether to wait for the old process to exit.
     pub wait: bool,
 }
 
-/// A state directory, its front, and where progress is reported.
+/// A state directory, a client for its front, and a progress reporter.
 pub struct Context {
     pub layout: Layout,
     pub events: Events,
-    /// Another process is the supervisor, and starts the slots.
+    /// Whether slots are started through a separate supervisor process.
     pub(crate) is_supervised: bool,
     pub(crate) settings: Settings,
     pub(crate) front: Front,
@@ -36,41 +37,43 @@ pub struct Context {
 }
 
 impl Context {
-    pub fn new(folder: &Path, events: Events, settings: Settings) -> std::io::Result<Self> {
+    pub fn new(dir: &Path, events: Events, settings: Settings) -> std::io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         Ok(Self {
-            layout: Layout::new(folder),
+            layout: Layout::new(dir),
             is_supervised: false,
             events,
             settings,
-            front: Front::new(folder),
+            front: Front::new(dir),
             runtime,
         })
     }
 
-    /// From now on, starts slots through the supervisor if one runs. A roll keeps to this choice, so
-    /// that it starts nothing behind the back of a service that is being stopped.
+    /// Checks whether a supervisor is running and, if so, starts all slots through it. A roll only
+    /// checks once, so that it never bypasses a supervisor that is being stopped.
     pub fn find_supervisor(&mut self) {
         self.is_supervised = UnixStream::connect(self.layout.supervisor_socket()).is_ok();
         if !self.is_supervised && self.layout.supervisor_lock().exists() {
-            self.events.warning("the supervisor does not run: starting slots without it");
+            self.events.warning("the supervisor is not running; starting slots directly");
         }
     }
 
-    /// Like [`Context::status`], but waits briefly for a front that was started just before.
-    pub fn wait_for_front(&self) -> Result<Status, ClientError> {
-        let began = Instant::now();
+    /// Like [`Context::status`], but waits briefly for a front that is still starting.
+    pub fn wait_for_front(&self) -> Result<FrontStatus, ClientError> {
+        let start = Instant::now();
         loop {
             match self.status() {
-                Err(ClientError::Reach { .. }) if began.elapsed() < limits::FRONT_START_TIMEOUT => {
-                    std::thread::sleep(limits::POLL);
+                Err(ClientError::Unreachable { .. })
+                    if start.elapsed() < limits::FRONT_START_TIMEOUT =>
+                {
+                    std::thread::sleep(limits::POLL_INTERVAL);
                 }
                 status => return status,
             }
         }
     }
 
-    pub fn status(&self) -> Result<Status, ClientError> {
+    pub fn status(&self) -> Result<FrontStatus, ClientError> {
         self.runtime.block_on(self.front.status())
     }
 }

@@ -1,8 +1,8 @@
-//! The error of the steps of a roll, and of the supervisor's repairs.
+//! The error type for roll steps and supervisor repairs.
 
-use crate::{begin, config, files, lock, material, probe, process};
+use crate::{begin, config, files, key_material, lock, probe, process};
 
-/// Why a step is not done.
+/// The reason a step failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -10,17 +10,17 @@ pub enum Error {
     #[error(transparent)]
     Process(#[from] process::Error),
     #[error(transparent)]
-    Material(#[from] material::Error),
+    Material(#[from] key_material::Error),
     #[error(transparent)]
     Probe(#[from] probe::Error),
     #[error(transparent)]
     Front(#[from] fp_front::control::ClientError),
     #[error(transparent)]
-    Unusable(#[from] config::Unusable),
+    InvalidConfig(#[from] config::InvalidConfig),
     #[error(transparent)]
     Lock(#[from] lock::Error),
     #[error(transparent)]
-    Refused(#[from] begin::Refused),
+    Preflight(#[from] begin::PreflightError),
     #[error("{0}")]
     Failed(String),
 }

@@ -1,57 +1,57 @@
-//! What a roll says while it goes on: steps for a person, or a JSON object a line for a program.
+//! Reports the progress of a roll, as human-readable text or as JSON lines.
 
 use std::io::{IsTerminal, Write};
 use std::time::Instant;
 
 use serde_json::{Map, Value, json};
 
-/// Who hears of a roll.
+/// Writes progress events to stdout.
 pub struct Events {
     json: bool,
-    began: Instant,
+    start: Instant,
 }
 
 impl Events {
-    /// Steps on a terminal, else JSON, unless it was said.
+    /// If `json` is `None`, uses text on a terminal and JSON otherwise.
     pub fn new(json: Option<bool>) -> Self {
         let json = json.unwrap_or_else(|| !std::io::stdout().is_terminal());
-        Self { json, began: Instant::now() }
+        Self { json, start: Instant::now() }
     }
 
-    /// A step begins.
+    /// Reports the start of a step.
     pub fn step(&self, name: &str, text: &str) {
-        self.say("step", name, text, Map::new());
+        self.emit("step", name, text, Map::new());
     }
 
-    /// A step goes on.
+    /// Reports that a step is still waiting.
     pub fn waiting(&self, name: &str, text: &str) {
-        self.say("waiting", name, text, Map::new());
+        self.emit("waiting", name, text, Map::new());
     }
 
-    /// What a step found.
-    pub fn found(&self, name: &str, text: &str, fields: Value) {
+    /// Reports the result of a step.
+    pub fn result(&self, name: &str, text: &str, fields: Value) {
         let fields = if let Value::Object(fields) = fields { fields } else { Map::new() };
-        self.say("found", name, text, fields);
+        self.emit("found", name, text, fields);
     }
 
-    /// Something that the operator should know.
+    /// Reports a warning to the operator.
     pub fn warning(&self, text: &str) {
-        self.say("warning", "", text, Map::new());
+        self.emit("warning", "", text, Map::new());
     }
 
-    /// How the roll has ended.
+    /// Reports the outcome of the roll.
     pub fn end(&self, outcome: &str, code: u8, text: &str) {
-        // People read a failure on standard error.
+        // In text mode, the caller prints failures to stderr.
         if !self.json && code != 0 {
             return;
         }
         let fields = json!({"outcome": outcome, "code": code});
         let fields = if let Value::Object(fields) = fields { fields } else { Map::new() };
-        self.say("end", "", text, fields);
+        self.emit("end", "", text, fields);
     }
 
-    fn say(&self, event: &str, step: &str, text: &str, fields: Map<String, Value>) {
-        let millis = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    fn emit(&self, event: &str, step: &str, text: &str, fields: Map<String, Value>) {
+        let millis = u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX);
         let line = if self.json {
             let mut value = json!({"event": event, "millis": millis, "text": text});
             if !step.is_empty() {
@@ -70,7 +70,7 @@ impl Events {
             let (secs, tenths) = (millis / 1000, millis / 100 % 10);
             format!("{secs:>4}.{tenths} {mark} {text}")
         };
-        // Whoever listened may have gone; the roll goes on.
+        // The roll continues even if stdout has been closed.
         let mut out = std::io::stdout().lock();
         let _ = writeln!(out, "{line}");
         let _ = out.flush();

@@ -1,10 +1,10 @@
-//! Acts: one step after the other, each noted down before the next is planned.
+//! Executes a roll step by step. Each step is recorded in the journal before the next is planned.
 //!
-//! Going forward, a step that fails makes the roll go back. Going back, one that fails leaves the
-//! journal as it is and asks for a hand; the same command tries again.
+//! A failed step starts a rollback. If a rollback step fails too, the journal is kept and the
+//! operator has to step in. Running the same command again retries the step.
 
 mod backup;
-mod returning;
+mod rollback;
 mod standby;
 mod steps;
 
@@ -14,33 +14,34 @@ use fp_front::SlotName;
 use crate::config::{self, Config};
 use crate::context::Context;
 use crate::error::Error;
-use crate::journal::{End, Journal, Old};
+use crate::journal::{Journal, OldSlot, ShutdownState};
 use crate::limits;
-use crate::plan::{State, Step, plan};
+use crate::plan::{RollStep, State, plan};
 use crate::process::Role;
 use crate::slots::Slots;
 
-/// How a roll has ended.
+/// The outcome of a roll.
 #[derive(Debug)]
 pub enum Outcome {
     Done {
         slot: SlotName,
     },
-    /// The old slot serves, as if nothing had been.
+    /// The roll failed, and the old slot is serving as before.
     RolledBack {
         reason: String,
     },
-    /// Somebody has to look; `roll` goes on from here.
-    Hand {
+    /// The operator has to investigate. Running `roll` again resumes from this point.
+    NeedsOperator {
         reason: String,
     },
 }
 
-/// A roll that runs.
+/// A roll in progress.
 pub struct Execution<'a> {
     cx: &'a Context,
     slots: Slots<'a>,
-    /// The same with the public URL of the old slot, whose certificate may lack the new one.
+    /// Like `slots`, but with the previous public URL, because the old slot's certificate may not
+    /// cover the new one.
     old_slots: Slots<'a>,
     journal: Journal,
 }
@@ -55,24 +56,24 @@ impl<'a> Execution<'a> {
         Self { cx, slots, old_slots: Slots { cx, config }, journal }
     }
 
-    /// Runs until the roll is finished, one way or the other.
+    /// Runs the roll until it succeeds, is rolled back or needs the operator.
     pub fn run(mut self) -> Outcome {
-        self.announce();
+        self.warn_at_start();
         let (mut has_restarted, mut n_starts) = (false, 1);
         loop {
-            let step = match self.state() {
+            let step = match self.observe() {
                 Ok(state) => plan(&state),
-                Err(error) => return Outcome::Hand { reason: error_chain(&error) },
+                Err(error) => return Outcome::NeedsOperator { reason: error_chain(&error) },
             };
             self.cx.events.step(step.name(), &self.describe(&step));
-            let restarts = matches!(step, Step::StartOld | Step::Restart);
-            let acted = match restarts && std::mem::replace(&mut has_restarted, true) {
-                true => Err(Error::Failed("the slot keeps ending; see its server.log".into())),
-                false => self.act(&step),
+            let restarts = matches!(step, RollStep::StartOld | RollStep::Restart);
+            let result = match restarts && std::mem::replace(&mut has_restarted, true) {
+                true => Err(Error::Failed("the slot keeps exiting; see its server.log".into())),
+                false => self.run_step(&step),
             };
-            match (acted, &step) {
-                (Ok(()), Step::Finish) => return Outcome::Done { slot: self.journal.new.slot },
-                (Ok(()), Step::FinishBack) => {
+            match (result, &step) {
+                (Ok(()), RollStep::Finish) => return Outcome::Done { slot: self.journal.new.slot },
+                (Ok(()), RollStep::FinishRollback) => {
                     return Outcome::RolledBack {
                         reason: self.journal.failure.unwrap_or_default(),
                     };
@@ -81,11 +82,11 @@ impl<'a> Execution<'a> {
                 (Err(error), _) if n_starts < limits::STARTS_MAX && self.may_start_again(&step) => {
                     self.cx.events.warning(&format!("{}; trying again", error_chain(&error)));
                     (self.journal.done.started, n_starts) = (false, n_starts + 1);
-                    std::thread::sleep(limits::PAUSE);
+                    std::thread::sleep(limits::RETRY_DELAY);
                 }
                 (Err(error), _) => {
                     let reason = format!("{}: {}", step.name(), error_chain(&error));
-                    if self.journal.failure.is_some() || step.is_afterwards(&self.journal) {
+                    if self.journal.failure.is_some() || step.runs_after_success(&self.journal) {
                         return self.give_up(&step, reason);
                     }
                     self.journal.failure = Some(reason);
@@ -94,73 +95,76 @@ impl<'a> Execution<'a> {
         }
     }
 
-    /// A server that is starting exits if its database restarts just then.
-    fn may_start_again(&self, failed: &Step) -> bool {
-        matches!(failed, Step::Start | Step::Ready | Step::Abandon(_))
+    /// Returns whether to retry starting the new slot. A server exits if its database restarts
+    /// during startup.
+    fn may_start_again(&self, failed: &RollStep) -> bool {
+        matches!(failed, RollStep::Start | RollStep::Ready | RollStep::Abandon(_))
             && self.journal.done.address.is_none()
             && config::sqlite_file(&self.journal.config.store).is_none()
-            && self.slots.check_runs(&self.journal.new.slot).is_err()
+            && self.slots.check_running(&self.journal.new.slot).is_err()
     }
 
-    fn announce(&self) {
+    fn warn_at_start(&self) {
         if self.cx.layout.journal().exists() {
-            return self.cx.events.warning("continuing a roll that was interrupted");
+            return self.cx.events.warning("resuming an interrupted roll");
         }
         let name = |flag: &String| flag.split('=').next().unwrap_or_default().to_owned();
         let new: Vec<_> = self.journal.new.program.flags.iter().map(name).collect();
         let old = self.journal.old.iter().flat_map(|old| &old.program.flags).map(name);
         for flag in old.filter(|flag| !new.contains(flag)) {
-            self.cx
-                .events
-                .warning(&format!("the new slot runs without {flag}, which the old one has"));
+            self.cx.events.warning(&format!(
+                "the new slot runs without {flag}, which the old slot was started with"
+            ));
         }
     }
 
-    /// If no slot starts, the journal is closed, so that the next roll can try another program.
-    fn give_up(mut self, step: &Step, mut reason: String) -> Outcome {
-        let is_new_down = self.slots.check_runs(&self.journal.new.slot).is_err();
+    /// Stops the roll and leaves it to the operator. If no slot can be started, the journal is
+    /// removed so that the next roll can try another binary.
+    fn give_up(mut self, step: &RollStep, mut reason: String) -> Outcome {
+        let is_new_down = self.slots.check_running(&self.journal.new.slot).is_err();
         let closed = match step {
-            Step::Restart => self.finish(),
-            Step::StartOld | Step::ReadyOld if is_new_down => self.finish_back(),
+            RollStep::Restart => self.finish(),
+            RollStep::StartOld | RollStep::ReadyOld if is_new_down => self.finish_rollback(),
             _ => Ok(()),
         };
         if let Err(error) = closed {
             self.cx.events.warning(&error_chain(&error));
         }
         if let Some(failure) = &self.journal.failure {
-            reason += &format!("; the roll goes back because of {failure}");
+            reason += &format!("; the rollback was caused by: {failure}");
         }
-        Outcome::Hand { reason }
+        Outcome::NeedsOperator { reason }
     }
 
-    /// Writes down what has been done.
-    fn note(&self) -> Result<(), Error> {
+    /// Writes the journal to disk.
+    fn save_journal(&self) -> Result<(), Error> {
         Ok(self.journal.write(&self.cx.layout.journal())?)
     }
 
-    /// Observes the slots, and writes the journal with what has happened to them.
-    fn state(&mut self) -> Result<State, Error> {
-        self.note()?;
+    /// Observes the slots and records any changes in the journal.
+    fn observe(&mut self) -> Result<State, Error> {
+        self.save_journal()?;
         if let Some(old) = self.journal.old.clone()
-            && !self.slots.process(&old.slot, Role::Server).runs()?
+            && !self.slots.process(&old.slot, Role::Server).is_running()?
         {
             self.handle_dead_old(old)?;
-            self.note()?;
+            self.save_journal()?;
         }
         let old = self.journal.old.as_ref().map(|old| self.slots.process(&old.slot, Role::Server));
-        let old_runs = old.map_or(Ok(false), |old| old.runs())?;
+        let old_running = old.map_or(Ok(false), |old| old.is_running())?;
         let (front, new) = (self.cx.status()?, &self.journal.new.slot);
-        let mut new_runs = self.slots.process(new, Role::Server).runs()?;
+        let mut new_running = self.slots.process(new, Role::Server).is_running()?;
         if self.journal.is_committed(front.live.as_ref()) {
-            new_runs = front.live.as_ref() == Some(new) && self.slots.is_registered(new, &front)?;
+            new_running =
+                front.live.as_ref() == Some(new) && self.slots.is_registered(new, &front)?;
             if let Some(failure) = self.journal.failure.take() {
-                self.cx.events.warning(&format!("it is too late to go back ({failure})"));
+                self.cx.events.warning(&format!("it is too late to roll back ({failure})"));
             }
         }
-        Ok(State { journal: self.journal.clone(), live: front.live, old_runs, new_runs })
+        Ok(State { journal: self.journal.clone(), live: front.live, old_running, new_running })
     }
 
-    fn handle_dead_old(&mut self, mut old: Old) -> Result<(), Error> {
+    fn handle_dead_old(&mut self, mut old: OldSlot) -> Result<(), Error> {
         let (front, journal) = (self.cx.status()?, &mut self.journal);
         let should_serve = !journal.outage
             && journal.done.end.is_none()
@@ -168,88 +172,94 @@ impl<'a> Execution<'a> {
         if let Some(standby) = journal.cool.clone().filter(|_| should_serve)
             && self.slots.is_registered(&standby, &front)?
         {
-            self.cx.events.warning(&format!("slot {} has died: its standby takes over", old.slot));
+            self.cx
+                .events
+                .warning(&format!("slot {} has died; switching to its standby", old.slot));
             self.cx.runtime.block_on(self.cx.front.flip(&standby))?;
             (old.slot, old.ran, journal.cool) = (standby, true, None);
         } else if journal.failure.is_some() {
-            // It is restarted like one that this roll has shut down.
+            // Restart it as if this roll had shut it down.
             let done = &mut journal.done;
-            (done.end, done.again, done.returned) = (Some(End::Told), None, false);
+            (done.end, done.again, done.returned) = (Some(ShutdownState::Told), None, false);
         } else if should_serve && std::mem::take(&mut old.ran) {
-            self.cx
-                .events
-                .warning(&format!("slot {} has died: clients do not wait for it", old.slot));
+            self.cx.events.warning(&format!(
+                "slot {} has died; switching to the new slot as soon as it is ready",
+                old.slot
+            ));
         }
         journal.old = Some(old);
         Ok(())
     }
 
-    fn act(&mut self, step: &Step) -> Result<(), Error> {
+    fn run_step(&mut self, step: &RollStep) -> Result<(), Error> {
         match step {
-            Step::Backup => self.backup(),
-            Step::Material => self.material(),
-            Step::Start => self.start_new(),
-            Step::Ready => self.ready_new(),
-            Step::Probe => self.probe(),
-            Step::Flip => self.flip(),
-            Step::Drain => self.drain(),
-            Step::Cool => self.cool(),
-            Step::Lease => self.lease(),
-            Step::Confirm => self.confirm(),
-            Step::Warm => self.warm(),
-            Step::Restart => self.restart_new(),
-            Step::Retire => self.retire(),
-            Step::Finish => self.finish(),
-            Step::Abandon(reason) => {
-                let words = self.slots.process(&self.journal.new.slot, Role::Server).last_words();
-                Err(Error::Failed(format!("{reason}{words}")))
+            RollStep::Backup => self.backup(),
+            RollStep::CopyKeyMaterial => self.copy_key_material(),
+            RollStep::Start => self.start_new(),
+            RollStep::Ready => self.ready_new(),
+            RollStep::Probe => self.probe(),
+            RollStep::Flip => self.flip(),
+            RollStep::Drain => self.drain(),
+            RollStep::StopStandby => self.stop_standby(),
+            RollStep::WaitForLeader => self.wait_for_new_leader(),
+            RollStep::Confirm => self.confirm(),
+            RollStep::StartStandby => self.start_standby(),
+            RollStep::Restart => self.restart_new(),
+            RollStep::Retire => self.retire(),
+            RollStep::Finish => self.finish(),
+            RollStep::Abandon(reason) => {
+                let detail =
+                    self.slots.process(&self.journal.new.slot, Role::Server).last_error_suffix();
+                Err(Error::Failed(format!("{reason}{detail}")))
             }
-            Step::EndOld => self.end_old(),
-            Step::Restore => self.restore(),
-            Step::StartOld => self.start_old(),
-            Step::ReadyOld => self.ready_old(),
-            Step::FlipBack => self.flip_back(),
-            Step::StopNew => self.stop_new(),
-            Step::Sweep => self.sweep(),
-            Step::FinishBack => self.finish_back(),
+            RollStep::StopOld => self.stop_old(),
+            RollStep::Restore => self.restore(),
+            RollStep::StartOld => self.start_old(),
+            RollStep::ReadyOld => self.ready_old(),
+            RollStep::FlipBack => self.flip_back(),
+            RollStep::StopNew => self.stop_new(),
+            RollStep::DeleteProbe => self.delete_probe(),
+            RollStep::FinishRollback => self.finish_rollback(),
         }
     }
 
-    /// What a step does, for a person.
-    fn describe(&self, step: &Step) -> String {
+    /// Returns a human-readable description of a step.
+    fn describe(&self, step: &RollStep) -> String {
         let new = &self.journal.new;
         let old = self.journal.old.as_ref().map_or("none".into(), |old| old.slot.to_string());
         let slot = &new.slot;
         match step {
-            Step::Backup => "back up the store".into(),
-            Step::Material => format!("copy the key material to slot {slot}"),
-            Step::Start => format!("start slot {slot}: {}", new.program.binary.display()),
-            Step::Ready => format!("wait until slot {slot} is ready"),
-            Step::Probe => format!("make and delete a workspace in slot {slot}"),
-            Step::Flip => format!("new connections go to slot {slot}"),
-            Step::Drain => format!("shut down slot {old}"),
-            Step::Cool => {
-                let cool = self.journal.cool.as_ref().unwrap_or(slot);
-                format!("stop the old standby, slot {cool}")
+            RollStep::Backup => "back up the store".into(),
+            RollStep::CopyKeyMaterial => format!("copy the key material to slot {slot}"),
+            RollStep::Start => format!("start slot {slot}: {}", new.program.binary.display()),
+            RollStep::Ready => format!("wait until slot {slot} is ready"),
+            RollStep::Probe => format!("create and delete a workspace in slot {slot}"),
+            RollStep::Flip => format!("send new connections to slot {slot}"),
+            RollStep::Drain => format!("shut down slot {old}"),
+            RollStep::StopStandby => {
+                let standby = self.journal.cool.as_ref().unwrap_or(slot);
+                format!("stop the old standby, slot {standby}")
             }
-            Step::Lease => format!("wait until slot {old} has handed over the controllers"),
-            Step::Confirm => "make and delete a workspace through the front".into(),
-            Step::Warm => {
-                let warm = self.journal.warm.as_ref().unwrap_or(slot);
-                format!("start slot {warm} as the standby")
+            RollStep::WaitForLeader => {
+                format!("wait until slot {old} has handed over the controllers")
             }
-            Step::Retire => format!("wait until slot {old} has ended"),
-            Step::Restart => format!("start slot {slot} again"),
-            Step::Finish => "finish".into(),
-            Step::Abandon(reason) => reason.clone(),
-            Step::EndOld => format!("end what is left of slot {old}"),
-            Step::Restore => "put the backup into the store".into(),
-            Step::StartOld => format!("start slot {old} again"),
-            Step::ReadyOld => format!("wait until slot {old} is ready"),
-            Step::FlipBack => format!("new connections go to slot {old}"),
-            Step::StopNew => format!("end slot {slot}"),
-            Step::Sweep => "delete what a probe has left".into(),
-            Step::FinishBack => "the roll has gone back".into(),
+            RollStep::Confirm => "create and delete a workspace through the front".into(),
+            RollStep::StartStandby => {
+                let standby = self.journal.warm.as_ref().unwrap_or(slot);
+                format!("start slot {standby} as the standby")
+            }
+            RollStep::Retire => format!("wait for slot {old} to exit"),
+            RollStep::Restart => format!("restart slot {slot}"),
+            RollStep::Finish => "finish".into(),
+            RollStep::Abandon(reason) => reason.clone(),
+            RollStep::StopOld => format!("stop the remaining processes of slot {old}"),
+            RollStep::Restore => "restore the backup".into(),
+            RollStep::StartOld => format!("restart slot {old}"),
+            RollStep::ReadyOld => format!("wait until slot {old} is ready"),
+            RollStep::FlipBack => format!("send new connections to slot {old}"),
+            RollStep::StopNew => format!("stop slot {slot}"),
+            RollStep::DeleteProbe => "delete the leftover probe workspace".into(),
+            RollStep::FinishRollback => "finish the rollback".into(),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Files of ours: replaced whole, and read only when they are what they say.
+//! Reads and writes the roll's state files. Writes are atomic, and reads check the format and
+//! version.
 
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -10,31 +11,31 @@ use serde_json::Value;
 
 use crate::limits;
 
-/// Why a file is not read or written, in one line.
+/// An error reading or writing a file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("read {path}", path = path.display())]
+    #[error("cannot read {path}", path = path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("write {path}", path = path.display())]
+    #[error("cannot write {path}", path = path.display())]
     Write { path: PathBuf, source: io::Error },
-    #[error("{path}: {unfit}", path = path.display())]
-    Unfit { path: PathBuf, unfit: Unfit },
+    #[error("{path}: {reason}", path = path.display())]
+    Invalid { path: PathBuf, reason: ParseError },
 }
 
-/// What is wrong with the text of a file.
+/// An error in a file's content.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unfit {
-    #[error("it is longer than {max} bytes")]
-    Long { max: u64 },
-    #[error("it is torn or damaged ({reason})")]
-    Torn { reason: String },
-    #[error("it is not in the format {format}")]
-    Foreign { format: &'static str },
-    #[error("its version {version} is newer than {newest}, the newest this program reads")]
-    Newer { version: u64, newest: u64 },
+pub enum ParseError {
+    #[error("larger than {max} bytes")]
+    TooLarge { max: u64 },
+    #[error("truncated or corrupt ({reason})")]
+    Corrupt { reason: String },
+    #[error("not in the {format} format")]
+    WrongFormat { format: &'static str },
+    #[error("version {version} is too new; this binary supports up to version {newest}")]
+    NewerVersion { version: u64, newest: u64 },
 }
 
-/// The content of a file; `None` where there is none.
+/// Reads a file, or returns `None` if it does not exist.
 pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
     let failed = |source| Error::Read { path: path.to_owned(), source };
     let max = limits::FILE_BYTES_MAX;
@@ -42,7 +43,7 @@ pub fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
         return Ok(None);
     };
     if content.len() as u64 > max {
-        return Err(Error::Unfit { path: path.to_owned(), unfit: Unfit::Long { max } });
+        return Err(Error::Invalid { path: path.to_owned(), reason: ParseError::TooLarge { max } });
     }
     Ok(Some(content))
 }
@@ -53,23 +54,23 @@ pub fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Error> {
     written.map_err(|source| Error::Write { path: path.to_owned(), source })
 }
 
-/// Removes a file, if there is one, so that it stays removed.
+/// Durably removes a file if it exists.
 pub fn remove(path: &Path) -> Result<(), Error> {
     let failed = |source| Error::Write { path: path.to_owned(), source };
     match std::fs::remove_file(path) {
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(e) => Err(failed(e)),
-        Ok(()) => fp_front::files::sync_folder(path).map_err(failed),
+        Ok(()) => fp_front::files::sync_parent_dir(path).map_err(failed),
     }
 }
 
-/// Makes a folder for its owner alone.
-pub fn make_folder(path: &Path) -> Result<(), Error> {
-    let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(|source| Error::Write { path: path.to_owned(), source })
+/// Creates a directory and its parents with mode 0700.
+pub fn create_private_dir(path: &Path) -> Result<(), Error> {
+    let created = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.map_err(|source| Error::Write { path: path.to_owned(), source })
 }
 
-/// Reads a document of a format; `None` where there is none.
+/// Reads a versioned JSON document, or returns `None` if the file does not exist.
 pub fn read_document<T: DeserializeOwned>(
     path: &Path,
     format: &'static str,
@@ -78,32 +79,34 @@ pub fn read_document<T: DeserializeOwned>(
     let Some(content) = read(path)? else { return Ok(None) };
     match parse_document(&content, format, newest) {
         Ok(document) => Ok(Some(document)),
-        Err(unfit) => Err(Error::Unfit { path: path.to_owned(), unfit }),
+        Err(reason) => Err(Error::Invalid { path: path.to_owned(), reason }),
     }
 }
 
-/// A text of another program or of a newer version is told apart from one that is damaged, because
-/// what to do differs.
+/// Parses a versioned JSON document. An unknown format, a newer version and corruption are separate
+/// errors, because each needs a different fix.
 pub fn parse_document<T: DeserializeOwned>(
     text: &[u8],
     format: &'static str,
     newest: u64,
-) -> Result<T, Unfit> {
-    let torn = |e: serde_json::Error| Unfit::Torn { reason: e.to_string() };
-    let mut value: Value = serde_json::from_slice(text).map_err(torn)?;
+) -> Result<T, ParseError> {
+    let corrupt = |e: serde_json::Error| ParseError::Corrupt { reason: e.to_string() };
+    let mut value: Value = serde_json::from_slice(text).map_err(corrupt)?;
     if value["format"].as_str() != Some(format) {
-        return Err(Unfit::Foreign { format });
+        return Err(ParseError::WrongFormat { format });
     }
     match value["version"].as_u64() {
-        Some(version) if version > newest => return Err(Unfit::Newer { version, newest }),
+        Some(version) if version > newest => {
+            return Err(ParseError::NewerVersion { version, newest });
+        }
         Some(version) if version == newest => {}
-        _ => return Err(Unfit::Torn { reason: "it names no version that there was".into() }),
+        _ => return Err(ParseError::Corrupt { reason: "missing or unknown version".into() }),
     }
     if let Some(fields) = value.as_object_mut() {
         fields.remove("format");
         fields.remove("version");
     }
-    serde_json::from_value(value).map_err(torn)
+    serde_json::from_value(value).map_err(corrupt)
 }
 
 /// Replaces a document.
@@ -118,11 +121,11 @@ pub fn write_document(
 
 pub fn render_document(format: &str, version: u64, document: &impl Serialize) -> Vec<u8> {
     let mut value = serde_json::json!({"format": format, "version": version});
-    let fields = serde_json::to_value(document).expect("names and texts are JSON");
+    let fields = serde_json::to_value(document).expect("the document serializes to JSON");
     if let (Some(all), Value::Object(fields)) = (value.as_object_mut(), fields) {
         all.extend(fields);
     }
-    let mut text = serde_json::to_vec_pretty(&value).expect("JSON is JSON");
+    let mut text = serde_json::to_vec_pretty(&value).expect("a JSON value always serializes");
     text.push(b'\n');
     text
 }
@@ -134,7 +137,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
-    fn what_is_wrong_with_a_text_is_told_apart() {
+    fn distinguishes_parse_errors() {
         let mut out = String::new();
         for text in [
             r#"{"format": "f", "version": 1, "a": "x"}"#,
@@ -149,33 +152,33 @@ mod tests {
             let parsed = parse_document::<BTreeMap<String, String>>(text.as_bytes(), "f", 1);
             out += &match parsed {
                 Ok(document) => format!("{document:?}\n"),
-                Err(unfit) => format!("{unfit}\n"),
+                Err(reason) => format!("{reason}\n"),
             };
         }
         expect![[r#"
             {"a": "x"}
-            it is torn or damaged (EOF while parsing an object at line 1 column 38)
-            its version 2 is newer than 1, the newest this program reads
-            it is torn or damaged (it names no version that there was)
-            it is torn or damaged (invalid type: integer `1`, expected a string)
-            it is not in the format f
-            it is not in the format f
-            it is torn or damaged (EOF while parsing a value at line 1 column 0)
+            truncated or corrupt (EOF while parsing an object at line 1 column 38)
+            version 2 is too new; this binary supports up to version 1
+            truncated or corrupt (missing or unknown version)
+            truncated or corrupt (invalid type: integer `1`, expected a string)
+            not in the f format
+            not in the f format
+            truncated or corrupt (EOF while parsing a value at line 1 column 0)
         "#]]
         .assert_eq(&out);
     }
 
     #[test]
-    fn a_file_is_replaced_whole() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("x");
-        std::fs::write(folder.path().join("x.new"), "left by a crash").expect("write");
+    fn replaces_file_atomically() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("x");
+        std::fs::write(dir.path().join("x.new"), "left by a crash").expect("write");
         write(&path, b"one", 0o600).expect("write");
         write(&path, b"two", 0o600).expect("write");
         assert_eq!(read(&path).expect("read").as_deref(), Some(&b"two"[..]));
-        assert_eq!(std::fs::read_dir(folder.path()).expect("list").count(), 1);
+        assert_eq!(std::fs::read_dir(dir.path()).expect("list").count(), 1);
         remove(&path).expect("remove");
-        remove(&path).expect("nothing is there");
+        remove(&path).expect("removing a missing file succeeds");
         assert!(read(&path).expect("read").is_none());
     }
 }

@@ -1,4 +1,5 @@
-//! Requests to one slot: over TLS as its clients would do it, at the address that is asked.
+//! An HTTPS client that connects to a given slot address but verifies the certificate like a
+//! regular client.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ use crate::limits;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("its certificate file has no certificates in PEM form")]
-    NoAuthority,
+    #[error("the slot's certificate file contains no PEM certificates")]
+    NoCaCerts,
     #[error("{method} {path}: {reason}")]
     Transport { method: &'static str, path: String, reason: String },
     #[error("{method} {path}: {code} {message}")]
@@ -38,33 +39,33 @@ impl Error {
     /// Whether the same request may succeed a moment later.
     pub fn is_temporary(&self) -> bool {
         match self {
-            Self::NoAuthority => false,
+            Self::NoCaCerts => false,
             Self::Transport { .. } => true,
             Self::Status { code, .. } => matches!(code, 429 | 500 | 502 | 503 | 504),
         }
     }
 }
 
-/// A client of one address, which must have the certificate of the public name.
+/// A client for one address. The server's certificate must be valid for the public host name.
 pub struct Client {
     agent: Agent,
     origin: String,
 }
 
-/// Whatever the name, the address is the one that is meant.
+/// Resolves every host name to the same address.
 #[derive(Debug)]
-struct Fixed(SocketAddr);
+struct FixedResolver(SocketAddr);
 
-impl Resolver for Fixed {
+impl Resolver for FixedResolver {
     fn resolve(
         &self,
         _: &Uri,
         _: &Config,
         _: NextTimeout,
     ) -> Result<ResolvedSocketAddrs, ureq::Error> {
-        let mut found = self.empty();
-        found.push(self.0);
-        Ok(found)
+        let mut addresses = self.empty();
+        addresses.push(self.0);
+        Ok(addresses)
     }
 }
 
@@ -72,13 +73,13 @@ impl Client {
     pub fn new(
         address: SocketAddr,
         public_url: &str,
-        authorities: &[u8],
+        ca_certs: &[u8],
         timeout: Duration,
     ) -> Result<Self, Error> {
-        let roots = CertificateDer::pem_slice_iter(authorities).collect::<Result<Vec<_>, _>>();
+        let roots = CertificateDer::pem_slice_iter(ca_certs).collect::<Result<Vec<_>, _>>();
         let roots = roots.unwrap_or_default();
         if roots.is_empty() {
-            return Err(Error::NoAuthority);
+            return Err(Error::NoCaCerts);
         }
         let roots: Vec<_> = roots.iter().map(|c| Certificate::from_der(c).to_owned()).collect();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
@@ -95,7 +96,7 @@ impl Client {
             .user_agent("ferroplane-roll")
             .tls_config(tls)
             .build();
-        let agent = Agent::with_parts(config, DefaultConnector::default(), Fixed(address));
+        let agent = Agent::with_parts(config, DefaultConnector::default(), FixedResolver(address));
         Ok(Self { agent, origin: public_url.to_owned() })
     }
 
@@ -105,7 +106,7 @@ impl Client {
         if let Some(token) = token {
             request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
         }
-        answer("GET", path, request.call())
+        parse_response("GET", path, request.call())
     }
 
     pub fn post(&self, path: &str, token: &str, body: &Value) -> Result<Value, Error> {
@@ -114,7 +115,7 @@ impl Client {
             .header(header::ACCEPT, "application/json")
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::AUTHORIZATION, format!("Bearer {token}"));
-        answer("POST", path, request.send(body.to_string()))
+        parse_response("POST", path, request.send(body.to_string()))
     }
 
     pub fn delete(&self, path: &str, token: &str, options: &Value) -> Result<Value, Error> {
@@ -123,21 +124,22 @@ impl Client {
             .header(header::ACCEPT, "application/json")
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::AUTHORIZATION, format!("Bearer {token}"));
-        answer("DELETE", path, request.force_send_body().send(options.to_string()))
+        parse_response("DELETE", path, request.force_send_body().send(options.to_string()))
     }
 }
 
-/// The JSON of a success (null where it is none), or why there is none.
-fn answer(
+/// Returns the JSON body of a successful response, or null if the body is not JSON. Any other
+/// response becomes an error.
+fn parse_response(
     method: &'static str,
     path: &str,
-    answered: Result<Response<Body>, ureq::Error>,
+    result: Result<Response<Body>, ureq::Error>,
 ) -> Result<Value, Error> {
     let path = || path.to_owned();
     let transport =
         |error: ureq::Error| Error::Transport { method, path: path(), reason: error.to_string() };
-    let mut response = answered.map_err(transport)?;
-    let body = response.body_mut().with_config().limit(limits::ANSWER_BYTES_MAX).read_to_vec();
+    let mut response = result.map_err(transport)?;
+    let body = response.body_mut().with_config().limit(limits::RESPONSE_BYTES_MAX).read_to_vec();
     let body = body.map_err(transport)?;
     let value: Value = serde_json::from_slice(&body).unwrap_or_default();
     let code = response.status().as_u16();

@@ -1,4 +1,4 @@
-//! The journal of a roll: what it is about and what has been done, on disk before the next step.
+//! The journal, which records a roll's goal and progress. It is written to disk before each step.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,109 +12,115 @@ use crate::files::{self, Error};
 const FORMAT: &str = "kcp-roll-journal";
 const VERSION: u64 = 1;
 
-/// A roll that is not finished.
+/// The persistent state of an unfinished roll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Journal {
-    /// Of this roll; it is in the names of what it makes.
+    /// The roll's ID, which appears in the names of its backup and probe workspaces.
     pub id: String,
-    /// What later rolls begin with, when this one is done.
+    /// The configuration to save for later rolls once this one succeeds.
     pub config: Config,
-    /// The slot that served when the roll began.
-    pub old: Option<Old>,
-    pub new: Spec,
-    /// The old slot ends before the new one starts.
+    /// The slot that was live when the roll started.
+    pub old: Option<OldSlot>,
+    pub new: NewSlot,
+    /// Whether the old slot is stopped before the new one starts.
     pub outage: bool,
-    /// The second slot of the rolls before, which must not come to lead.
+    /// The previous standby. It is stopped so that it cannot become the leader.
     pub cool: Option<SlotName>,
-    /// The second slot that is kept ready from now on.
+    /// The slot for the new standby.
     pub warm: Option<SlotName>,
-    pub done: Done,
-    /// Why the roll goes back.
+    pub done: Progress,
+    /// The reason for rolling back, if the roll has failed.
     pub failure: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Spec {
+pub struct NewSlot {
     pub slot: SlotName,
     pub program: Program,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Old {
+pub struct OldSlot {
     pub slot: SlotName,
     pub program: Program,
-    /// It ran then, and has not died since.
+    /// Whether the slot was running when the roll started and has not died since.
     pub ran: bool,
 }
 
-/// What has been done, each written down when it was.
+/// The completed steps and their results.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Done {
+pub struct Progress {
     pub backed_up: bool,
-    /// The file, where there was something to back up.
+    /// The backup file, if there was anything to back up.
     pub backup: Option<PathBuf>,
     pub material: bool,
-    /// Who led before the new slot started.
+    /// The Lease holder before the new slot started.
     pub holder: Option<String>,
-    /// The new slot was about to be started: from here on it may have written.
+    /// Set just before the new slot is started. From then on, it may have written to the store.
     pub begun: bool,
     pub started: bool,
-    /// Where the new slot listens; it is ready.
+    /// The new slot's address, set once it is ready.
     pub address: Option<SocketAddr>,
     pub probed: bool,
-    /// A workspace of a probe that may be there.
+    /// The name of a probe workspace that may still exist.
     pub probe: Option<String>,
-    pub end: Option<End>,
+    pub end: Option<ShutdownState>,
     pub lease: bool,
-    /// Who has led since.
+    /// The Lease holder after the handover.
     pub successor: Option<String>,
     pub confirmed: bool,
-    /// The roll only goes forward from here.
+    /// The roll can no longer be rolled back.
     #[serde(default)]
     pub committed: bool,
     pub cooled: bool,
-    /// Whether the second slot is ready; it is not what the roll is about.
+    /// Whether the new standby started, once that has been tried. The roll succeeds either way.
     pub warmed: Option<bool>,
-    /// The old process is left to end by itself.
+    /// The roll does not wait for the old process to exit.
     pub left: bool,
-    /// Of a roll that goes back: the old slot that was told to end has ended.
+    /// Rollback: the old slot has exited.
     pub ended: bool,
-    /// The backup is in the store again.
+    /// Rollback: the backup has been restored.
     pub restored: bool,
-    /// The old slot has been started again.
+    /// Rollback: the old slot has been restarted.
     pub restarted: bool,
-    /// Where it listens; it is ready.
+    /// Rollback: the restarted slot's address, set once it is ready.
     pub again: Option<SocketAddr>,
-    /// New connections go to it.
+    /// Rollback: the old slot is live again.
     pub returned: bool,
 }
 
-/// How far the end of the old slot is.
+/// The progress of the old slot's shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum End {
-    /// It is about to be told; whether it has been is not known.
+pub enum ShutdownState {
+    /// The roll was about to send SIGTERM, and may or may not have sent it.
     Meant,
-    /// It has been told, or it has died and the roll goes back to it.
+    /// SIGTERM has been sent, or the slot has died and the rollback must restart it.
     Told,
 }
 
 impl Journal {
-    pub fn new(id: String, config: Config, old: Option<Old>, new: Spec, outage: bool) -> Self {
-        let done = Done::default();
+    pub fn new(
+        id: String,
+        config: Config,
+        old: Option<OldSlot>,
+        new: NewSlot,
+        outage: bool,
+    ) -> Self {
+        let done = Progress::default();
         Self { id, config, old, new, outage, cool: None, warm: None, done, failure: None }
     }
 
-    /// The old slot, if there was one that ran.
-    pub fn running_old(&self) -> Option<&Old> {
+    /// Returns the old slot if it exists and has not died.
+    pub fn running_old(&self) -> Option<&OldSlot> {
         self.old.as_ref().filter(|old| old.ran)
     }
 
-    /// The slot that served does not run: clients have nothing to lose by the new one.
+    /// Returns whether the old slot has died, in which case flipping early cannot hurt clients.
     pub fn replaces_dead(&self) -> bool {
         self.old.as_ref().is_some_and(|old| !old.ran)
     }
@@ -130,7 +136,7 @@ impl Journal {
         files::read_document(path, FORMAT, VERSION)
     }
 
-    /// Replaces the journal; after `Ok` it survives a power loss.
+    /// Replaces the journal atomically and durably.
     pub fn write(&self, path: &Path) -> Result<(), Error> {
         files::write_document(path, FORMAT, VERSION, self)
     }

@@ -33,26 +33,28 @@ pub struct Launch {
 type Reply = Result<(), String>;
 
 impl Launch {
-    /// Returns when the process holds its slot.
+    /// Starts the process and returns once it holds the slot's lock.
     pub fn run(&self, cx: &Context) -> Result<(), Error> {
         if !cx.is_supervised {
             return self.spawn(cx);
         }
-        let began = Instant::now();
+        let start = Instant::now();
         loop {
-            match self.ask_supervisor(cx) {
+            match self.send_to_supervisor(cx) {
                 Ok(reply) => return reply.map_err(Error::Failed),
-                Err(_) if began.elapsed() < limits::SUPERVISOR_TIMEOUT => {
-                    std::thread::sleep(limits::POLL)
+                Err(_) if start.elapsed() < limits::SUPERVISOR_TIMEOUT => {
+                    std::thread::sleep(limits::POLL_INTERVAL)
                 }
                 Err(error) => {
-                    return Err(Error::Failed(format!("the supervisor does not answer: {error}")));
+                    return Err(Error::Failed(format!(
+                        "the supervisor is not responding: {error}"
+                    )));
                 }
             }
         }
     }
 
-    fn ask_supervisor(&self, cx: &Context) -> io::Result<Reply> {
+    fn send_to_supervisor(&self, cx: &Context) -> io::Result<Reply> {
         let stream = UnixStream::connect(cx.layout.supervisor_socket())?;
         send(&stream, self)?;
         stream.set_read_timeout(Some(2 * limits::SPAWN_TIMEOUT))?;
@@ -61,8 +63,8 @@ impl Launch {
 
     fn spawn(&self, cx: &Context) -> Result<(), Error> {
         let process = Process::new(&cx.layout.slot(&self.slot), self.role);
-        // The request of a roll that was killed may have been served in the meantime.
-        if !process.runs()? {
+        // The process may already have been started for an earlier roll that was killed.
+        if !process.is_running()? {
             // The file at our own path may have been replaced or removed since we started.
             process.start("/proc/self/exe".as_ref(), &self.program, &self.argv, &self.env)?;
         }
@@ -75,7 +77,7 @@ pub fn serve(cx: &Context, stream: &UnixStream) -> io::Result<()> {
     stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(limits::SUPERVISOR_TIMEOUT))?;
     let launch: Launch = match receive(stream) {
-        // A roll has only checked that we run.
+        // A roll connected only to check that the supervisor is running.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
         launch => launch?,
     };

@@ -1,4 +1,4 @@
-//! Where things are in the state folder, which is the front's.
+//! The layout of the state directory, which rolls share with the front.
 
 use std::path::{Path, PathBuf};
 
@@ -6,111 +6,111 @@ use fp_front::SlotName;
 
 use crate::limits;
 
-/// The slots that rolls use.
+/// Returns the names of the slots that rolls use.
 pub fn slot_names() -> impl Iterator<Item = SlotName> {
     limits::SLOT_NAMES.iter().filter_map(|name| name.parse().ok())
 }
 
-/// The state folder.
+/// The paths in a state directory.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Layout {
-    pub fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_owned() }
+    pub fn new(dir: &Path) -> Self {
+        Self { dir: dir.to_owned() }
     }
 
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
-    /// What rolls are told once: the store, the public URL, the program.
+    /// The settings that persist between rolls, such as the store, public URL and binary.
     pub fn config(&self) -> PathBuf {
-        self.folder.join("roll.json")
+        self.dir.join("roll.json")
     }
 
-    /// A roll that is not finished.
+    /// The journal of an unfinished roll.
     pub fn journal(&self) -> PathBuf {
-        self.folder.join("roll-journal.json")
+        self.dir.join("roll-journal.json")
     }
 
-    /// Held by the roll that runs.
+    /// Held by a roll while it runs.
     pub fn lock(&self) -> PathBuf {
-        self.folder.join("roll.lock")
+        self.dir.join("roll.lock")
     }
 
     /// Held by the supervisor during a repair. A roll waits for it.
     pub fn repair_lock(&self) -> PathBuf {
-        self.folder.join("repair.lock")
+        self.dir.join("repair.lock")
     }
 
     /// Held by the supervisor while it runs.
     pub fn supervisor_lock(&self) -> PathBuf {
-        self.folder.join("supervisor.lock")
+        self.dir.join("supervisor.lock")
     }
 
-    /// Where rolls ask the supervisor to start processes.
+    /// The socket on which the supervisor accepts requests to start processes.
     pub fn supervisor_socket(&self) -> PathBuf {
-        self.folder.join("supervisor.sock")
+        self.dir.join("supervisor.sock")
     }
 
     /// The kubeconfig of the live slot, with the public URL.
     pub fn kubeconfig(&self) -> PathBuf {
-        self.folder.join("admin.kubeconfig")
+        self.dir.join("admin.kubeconfig")
     }
 
     /// Key material that all slots share.
     pub fn shared(&self) -> PathBuf {
-        self.folder.join("shared")
+        self.dir.join("shared")
     }
 
     pub fn backups(&self) -> PathBuf {
-        self.folder.join("backups")
+        self.dir.join("backups")
     }
 
     pub fn slots(&self) -> PathBuf {
-        self.folder.join("slots")
+        self.dir.join("slots")
     }
 
-    pub fn slot(&self, name: &SlotName) -> SlotFolder {
-        SlotFolder { folder: self.slots().join(name.as_str()) }
+    pub fn slot(&self, name: &SlotName) -> SlotDir {
+        SlotDir { dir: self.slots().join(name.as_str()) }
     }
 }
 
-/// One slot's folder.
+/// The paths in a slot's directory.
 #[derive(Clone, Debug)]
-pub struct SlotFolder {
-    folder: PathBuf,
+pub struct SlotDir {
+    dir: PathBuf,
 }
 
-impl SlotFolder {
+impl SlotDir {
     pub fn path(&self) -> &Path {
-        &self.folder
+        &self.dir
     }
 
     /// The server's root directory.
     pub fn root(&self) -> PathBuf {
-        self.folder.join("root")
+        self.dir.join("root")
     }
 
-    /// Where the server writes its name in the leader election.
+    /// The file in which the server records its leader election identity.
     pub fn identity(&self) -> PathBuf {
         self.root().join("identity")
     }
 
-    /// The same for the server that ran in this slot before.
+    /// The identity of the server that previously ran in this slot.
     pub fn previous_identity(&self) -> PathBuf {
-        self.folder.join("identity.previous")
+        self.dir.join("identity.previous")
     }
 
-    /// Where the store's endpoint of a Go kcp listens.
+    /// The socket of the store endpoint for a Go kcp.
     pub fn store_socket(&self) -> PathBuf {
-        self.folder.join("store.sock")
+        self.dir.join("store.sock")
     }
 
-    /// The kubeconfig that the server writes at its start.
+    /// The kubeconfig that the server writes at startup.
     pub fn kubeconfig(&self) -> PathBuf {
         self.root().join("admin.kubeconfig")
     }

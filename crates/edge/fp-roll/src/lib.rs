@@ -1,16 +1,19 @@
-//! The roll of a blue/green pair from one version to the next.
+//! Rolls a blue/green deployment from one version to the next.
 //!
-//! [`plan`] decides from what is seen and what the journal says; [`execute`] acts. A roll that was
-//! cut off anywhere is planned again from the same two. Between rolls, [`supervise`] keeps the
-//! slots running.
+//! [`plan`] picks the next step from the observed state and the journal, and [`execute`] carries it
+//! out. An interrupted roll resumes from the same two inputs. Between rolls, [`supervise`] keeps
+//! the slots running.
 //!
-//! Invariant: until the new slot has proved that it can read, write and be led, the old one serves
-//! and has not been told to end; after that it can be started again, because both store alike.
-//! Deliberately absent: what is in a store, HTTP servers, service managers.
+//! Invariant: the old slot is not signalled until a probe has shown that the new slot can read and
+//! write and that its writes are reconciled. After that, the old slot can still be restarted,
+//! because both versions use the same storage format.
+//!
+//! This crate does not interpret the store's content, serve HTTP or talk to service managers.
 
 pub mod argv;
 pub mod begin;
 mod child;
+mod compatibility;
 pub mod config;
 pub mod context;
 pub mod error;
@@ -19,13 +22,12 @@ pub mod execute;
 mod files;
 mod http;
 pub mod journal;
+pub mod key_material;
 mod launch;
 pub mod layout;
 pub mod limits;
 pub mod lock;
 pub mod manifest;
-pub mod material;
-mod pair;
 pub mod plan;
 mod ports;
 mod probe;

@@ -1,4 +1,5 @@
-//! The locks that keep rolls and the supervisor's repairs apart. Each lasts until its file is closed.
+//! File locks that prevent rolls and supervisor repairs from running concurrently. Each lock is
+//! held until its file is closed.
 
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -8,24 +9,26 @@ use crate::layout::Layout;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("another {what} runs in {folder}", folder = folder.display())]
-    Busy { what: &'static str, folder: PathBuf },
-    #[error("lock {path}", path = path.display())]
+    #[error("another {what} is running in {dir}", dir = dir.display())]
+    Busy { what: &'static str, dir: PathBuf },
+    #[error("cannot lock {path}", path = path.display())]
     Lock { path: PathBuf, source: std::io::Error },
     #[error(
-        "the front runs as another user, who could not read the files of this command: run it as user {uid}, with `runuser -u` or `sudo -u`"
+        "the front runs as a different user and would be unable to read this command's files: \
+         run the command as user {uid}, with `runuser -u` or `sudo -u`"
     )]
     OtherUser { uid: u32 },
 }
 
-/// Fails if another roll runs. Waits if the supervisor is repairing a slot.
+/// Acquires the roll lock. Fails if another roll is running, and waits if the supervisor is
+/// repairing a slot.
 pub fn for_roll(layout: &Layout) -> Result<File, Error> {
     check_user(layout)?;
     let [roll, _repair] = for_repair(layout)?;
     Ok(roll)
 }
 
-/// Fails if a roll runs.
+/// Acquires the roll and repair locks. Fails if a roll is running.
 pub(crate) fn for_repair(layout: &Layout) -> Result<[File; 2], Error> {
     let path = layout.repair_lock();
     let repair = open(&path)?;
@@ -33,17 +36,17 @@ pub(crate) fn for_repair(layout: &Layout) -> Result<[File; 2], Error> {
     Ok([try_lock(layout, layout.lock(), "roll")?, repair])
 }
 
-/// Fails if another supervisor runs.
+/// Acquires the supervisor lock. Fails if another supervisor is running.
 pub(crate) fn for_supervisor(layout: &Layout) -> Result<File, Error> {
     check_user(layout)?;
     let lock = try_lock(layout, layout.supervisor_lock(), "supervisor")?;
-    // The pid is only for people, so a full disk does not matter.
+    // The pid is only informational, so ignore errors such as a full disk.
     let _ = std::fs::write(layout.supervisor_lock(), format!("{}\n", std::process::id()));
     Ok(lock)
 }
 
 fn check_user(layout: &Layout) -> Result<(), Error> {
-    match std::fs::metadata(fp_front::socket_path(layout.folder())).map(|socket| socket.uid()) {
+    match std::fs::metadata(fp_front::socket_path(layout.dir())).map(|socket| socket.uid()) {
         Ok(uid) if uid != rustix::process::geteuid().as_raw() => Err(Error::OtherUser { uid }),
         _ => Ok(()),
     }
@@ -53,7 +56,7 @@ fn try_lock(layout: &Layout, path: PathBuf, what: &'static str) -> Result<File, 
     let file = open(&path)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(Error::Busy { what, folder: layout.folder().into() }),
+        Err(TryLockError::WouldBlock) => Err(Error::Busy { what, dir: layout.dir().into() }),
         Err(TryLockError::Error(source)) => Err(Error::Lock { path, source }),
     }
 }

@@ -1,20 +1,21 @@
-//! The storage manifest: what a program writes into a store, so that two of them can be compared
-//! before they share one.
+//! The storage manifest, which describes what a binary writes to a store. A roll compares the
+//! manifests of two binaries before it lets them share a store.
 //!
-//! A pair may share a store, at once and one after the other, when [`differences`] finds nothing:
+//! Two binaries may share a store, concurrently or in turn, if [`differences`] finds no difference
+//! in:
 //!
-//! - the table: both read and write the same rows;
-//! - each resource's storage version and codec: each decodes what the other has encoded, and the
-//!   first write of the newer one is no way of no return;
-//! - each schema by name: an APIResourceSchema is immutable, so a start that finds another content
-//!   under a name it brings cannot repair it, and a new name means that exports change under the
-//!   controllers of the other;
-//! - the other objects that a start writes: a Go kcp rewrites those that are not as it wants them
-//!   while the other still leads.
+//! - The table version, so that both read and write the same rows.
+//! - Each resource's storage version and codec, so that each can decode the other's objects and a
+//!   rollback stays possible after the first write.
+//! - Each schema, by name. An APIResourceSchema is immutable, so bootstrap cannot fix different
+//!   content under the same name. A new name would change exports while the other binary's
+//!   controllers are using them.
+//! - The other bootstrap objects. A starting Go kcp overwrites any that differ, even while the
+//!   other binary is still the leader.
 //!
-//! The rule is the same for a pair of one kind and for Ferroplane beside a Go kcp: what is known to
-//! differ between the two, and harms neither, is not in the hashes ([`hash`]). A Go kcp's own copy
-//! under `/cache` is in no manifest: nobody else reads it.
+//! The same rule applies between Ferroplane and Go kcp. Their known, harmless differences are
+//! excluded from the hashes ([`hash`]). Go kcp's private copy under `/cache` is not in the
+//! manifest, because nothing else reads it.
 
 mod canonical;
 mod differences;
@@ -28,28 +29,29 @@ use serde::{Deserialize, Serialize};
 
 pub use canonical::hash;
 pub use differences::{Difference, Subject, differences};
-pub use kcp::{UnknownKcp, of_kcp};
+pub use kcp::{UnknownKcp, for_kcp_version};
 pub use read::{Error, parse};
 
-/// What `format` says.
+/// The value of the `format` field.
 pub const FORMAT: &str = "kcp-storage-manifest";
 /// The version of the format.
 pub const VERSION: u64 = 1;
 
-/// What one program writes.
+/// A description of the data that a binary stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     pub format: String,
     pub version: u64,
     pub program: Program,
-    /// The version of the store's table; of a Go kcp, that of the endpoint it was taken on.
+    /// The version of the store's table. For a Go kcp, this comes from the store endpoint that was
+    /// used to record the manifest.
     pub table: u64,
     /// How objects are stored, by `resource.group` (`configmaps`, `workspaces.tenancy.kcp.io`).
     pub resources: BTreeMap<String, Codec>,
-    /// The hash (`sha256:<hex>`) of each schema that bootstrap writes, CRDs among them, by name.
+    /// The hash (`sha256:<hex>`) of each schema and CRD that bootstrap writes, by name.
     pub schemas: BTreeMap<String, String>,
-    /// The hash of each other object that bootstrap writes whatever the flags, by
+    /// The hash of every other object that bootstrap writes regardless of flags, keyed by
     /// `<cluster>/<resource>/[<namespace>/]<name>`.
     pub objects: BTreeMap<String, String>,
 }
@@ -59,7 +61,7 @@ pub struct Manifest {
 pub struct Program {
     /// `ferroplane` or `kcp`.
     pub kind: String,
-    /// As `--version` says it.
+    /// The version printed by `--version`.
     pub version: String,
 }
 

@@ -1,293 +1,298 @@
-//! What to do next, decided from what is seen and what the journal says. Pure.
+//! Picks the next step of a roll from the observed state and the journal. This module does no I/O.
 //!
-//! The order, and why a way leads back from each step:
+//! A roll has four phases:
 //!
-//! 1. Back up, copy the key material, start the new slot, wait for its readiness, and probe it at
-//!    its own address. It does not lead, so it has written nothing but what the probe asked for;
-//!    the old slot serves and leads. Back: stop the new one.
-//!    Where the old slot has died, the flip comes before the probe: clients have nothing to lose.
-//! 2. Flip the front. A second slot that was kept ready ends: with the old program it is not to
-//!    lead. The old slot still leads and still serves the connections it has. Back: flip
-//!    again.
-//! 3. Tell the old slot to end, see that the lease is another's, probe again through the front.
-//!    The old slot cannot be told to stay. Back: start its program anew on the same store, which
-//!    both store alike, and flip to it when it is ready.
-//! 4. Wait for the old process. Nothing depends on it any more.
+//! 1. Back up the store, copy the key material, start the new slot, wait until it is ready and
+//!    probe it directly. The old slot is still live and the leader, so the new slot only writes the
+//!    probe. To roll back, stop the new slot. If the old slot has died, the flip comes before the
+//!    probe, because clients have nothing to lose.
+//! 2. Flip the front and stop the old standby, so that it cannot become the leader with the old
+//!    binary. The old slot is still the leader and serves its existing connections. To roll back,
+//!    flip again.
+//! 3. Send SIGTERM to the old slot, wait for the Lease to change hands and probe again through the
+//!    front. The shutdown cannot be cancelled. To roll back, restart the old binary on the same
+//!    store and flip to it when it is ready.
+//! 4. Wait for the old process to exit. Nothing depends on it at this point.
 //!
-//! With an outage the old slot ends first and the backup is made of what it left. Nobody but the
-//! probe has written by the time the new slot is let in, so until then the way back is the backup.
-//! After that there is none.
+//! In a roll with an outage, the old slot is stopped before the backup. No client writes until the
+//! flip, so a rollback restores the backup. After the flip, a rollback is no longer possible.
 
 use std::net::SocketAddr;
 
 use fp_front::SlotName;
 
-use crate::journal::{End, Journal};
+use crate::journal::{Journal, ShutdownState};
 
-/// What a roll is decided from.
+/// The inputs to [`plan`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     pub journal: Journal,
-    /// The slot of new connections, as the front says.
+    /// The live slot, as reported by the front.
     pub live: Option<SlotName>,
-    /// Whether a process holds the slot.
-    pub old_runs: bool,
-    /// Once the roll is committed, the front must also send connections to this process.
-    pub new_runs: bool,
+    /// Whether the old slot's process is running.
+    pub old_running: bool,
+    /// Whether the new slot's process is running. Once the roll is committed, the front must also
+    /// be sending connections to it.
+    pub new_running: bool,
 }
 
-/// The next thing to do. Each may be begun again after a crash in its midst.
+/// A step of a roll. Every step can be retried after a crash.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum RollStep {
     Backup,
-    Material,
+    CopyKeyMaterial,
     Start,
     Ready,
     Probe,
     Flip,
-    /// The second slot of the rolls before ends, so that it cannot come to lead.
-    Cool,
-    /// The old slot is told to end.
+    /// Stops the old standby so that it cannot become the leader.
+    StopStandby,
+    /// Starts the old slot's graceful shutdown.
     Drain,
-    Lease,
+    WaitForLeader,
     Confirm,
-    /// A second slot is brought up.
-    Warm,
+    /// Starts the new standby.
+    StartStandby,
     /// Restarts the new slot if it dies after the roll is committed.
     Restart,
-    /// The old process is waited for.
+    /// Waits for the old process to exit.
     Retire,
     Finish,
-    /// The roll goes back from here.
+    /// Starts a rollback for the given reason.
     Abandon(String),
-    /// The old slot, which was told to end, is made to.
-    EndOld,
+    /// Kills the old slot if it is still shutting down.
+    StopOld,
     Restore,
     StartOld,
     ReadyOld,
     FlipBack,
     StopNew,
-    /// What a probe may have left is deleted.
-    Sweep,
-    FinishBack,
+    /// Deletes a leftover probe workspace.
+    DeleteProbe,
+    FinishRollback,
 }
 
-pub fn plan(state: &State) -> Step {
+pub fn plan(state: &State) -> RollStep {
     if state.journal.is_committed(state.live.as_ref()) {
-        return if state.new_runs { warm(state).unwrap_or(Step::Finish) } else { Step::Restart };
+        return if state.new_running {
+            plan_standby(state).unwrap_or(RollStep::Finish)
+        } else {
+            RollStep::Restart
+        };
     }
     if state.journal.failure.is_some() {
-        return back(state);
+        return plan_rollback(state);
     }
-    if state.journal.outage { with_outage(state) } else { forward(state) }
+    if state.journal.outage { plan_with_outage(state) } else { plan_forward(state) }
 }
 
-fn forward(state: &State) -> Step {
-    if let Some(step) = bring_up(state) {
+fn plan_forward(state: &State) -> RollStep {
+    if let Some(step) = plan_startup(state) {
         return step;
     }
     let done = &state.journal.done;
     let is_live = state.live.as_ref() == Some(&state.journal.new.slot);
     if !done.probed && (is_live || !state.journal.replaces_dead()) {
-        return Step::Probe;
+        return RollStep::Probe;
     }
     if !is_live {
-        return Step::Flip;
+        return RollStep::Flip;
     }
     if state.journal.cool.is_some() && !done.cooled {
-        return Step::Cool;
+        return RollStep::StopStandby;
     }
     if state.journal.running_old().is_none() {
-        return warm(state).unwrap_or(Step::Finish);
+        return plan_standby(state).unwrap_or(RollStep::Finish);
     }
-    if done.end != Some(End::Told) {
-        return Step::Drain;
+    if done.end != Some(ShutdownState::Told) {
+        return RollStep::Drain;
     }
     if !done.lease {
-        return Step::Lease;
+        return RollStep::WaitForLeader;
     }
     if !done.confirmed {
-        return Step::Confirm;
+        return RollStep::Confirm;
     }
-    if let Some(step) = warm(state) {
+    if let Some(step) = plan_standby(state) {
         return step;
     }
-    if state.old_runs && !done.left { Step::Retire } else { Step::Finish }
+    if state.old_running && !done.left { RollStep::Retire } else { RollStep::Finish }
 }
 
-/// A second slot is brought up when the new one has proved itself.
-fn warm(state: &State) -> Option<Step> {
+/// Returns the step that starts the standby, if it is still pending.
+fn plan_standby(state: &State) -> Option<RollStep> {
     let due = state.journal.warm.is_some() && state.journal.done.warmed.is_none();
-    due.then_some(Step::Warm)
+    due.then_some(RollStep::StartStandby)
 }
 
-/// Until the new slot is ready.
-fn bring_up(state: &State) -> Option<Step> {
+/// Returns the next step towards a ready new slot, or `None` once it is ready.
+fn plan_startup(state: &State) -> Option<RollStep> {
     let done = &state.journal.done;
     if !done.backed_up {
-        return Some(Step::Backup);
+        return Some(RollStep::Backup);
     }
     if !done.material {
-        return Some(Step::Material);
+        return Some(RollStep::CopyKeyMaterial);
     }
     if !done.started {
-        return Some(Step::Start);
+        return Some(RollStep::Start);
     }
-    if !state.new_runs {
-        return Some(Step::Abandon(format!("slot {} has ended", state.journal.new.slot)));
+    if !state.new_running {
+        return Some(RollStep::Abandon(format!("slot {} has exited", state.journal.new.slot)));
     }
-    done.address.is_none().then_some(Step::Ready)
+    done.address.is_none().then_some(RollStep::Ready)
 }
 
-fn with_outage(state: &State) -> Step {
+fn plan_with_outage(state: &State) -> RollStep {
     let done = &state.journal.done;
     let old = state.journal.running_old().is_some();
-    // Stop the second slot first, or the front would fail over to it.
+    // Stop the standby first, or the front would fail over to it.
     if state.journal.cool.is_some() && !done.cooled {
-        return Step::Cool;
+        return RollStep::StopStandby;
     }
-    if old && done.end != Some(End::Told) {
-        return Step::Drain;
+    if old && done.end != Some(ShutdownState::Told) {
+        return RollStep::Drain;
     }
-    if old && state.old_runs {
-        return Step::Retire;
+    if old && state.old_running {
+        return RollStep::Retire;
     }
-    if let Some(step) = bring_up(state) {
+    if let Some(step) = plan_startup(state) {
         return step;
     }
     if old && !done.lease {
-        return Step::Lease;
+        return RollStep::WaitForLeader;
     }
-    if done.probed { Step::Flip } else { Step::Probe }
+    if done.probed { RollStep::Flip } else { RollStep::Probe }
 }
 
-fn back(state: &State) -> Step {
+fn plan_rollback(state: &State) -> RollStep {
     let done = &state.journal.done;
-    let stop_new = || if state.new_runs { Step::StopNew } else { Step::FinishBack };
+    let stop_new = || if state.new_running { RollStep::StopNew } else { RollStep::FinishRollback };
     if state.journal.old.is_none() {
         return stop_new();
     }
-    let told = done.end.is_some();
-    if told && done.again.is_none() {
-        // Both must not be there while the store is replaced.
-        if state.journal.outage && state.new_runs {
-            return Step::StopNew;
+    let signalled = done.end.is_some();
+    if signalled && done.again.is_none() {
+        // Neither slot may be running while the store is replaced.
+        if state.journal.outage && state.new_running {
+            return RollStep::StopNew;
         }
         if !done.ended {
-            return Step::EndOld;
+            return RollStep::StopOld;
         }
         if state.journal.outage && done.begun && !done.restored {
-            return Step::Restore;
+            return RollStep::Restore;
         }
-        if !done.restarted || !state.old_runs {
-            return Step::StartOld;
+        if !done.restarted || !state.old_running {
+            return RollStep::StartOld;
         }
-        return Step::ReadyOld;
+        return RollStep::ReadyOld;
     }
     let old = state.journal.old.as_ref().map(|old| &old.slot);
-    if state.live.as_ref() != old || (told && !done.returned) {
-        return Step::FlipBack;
+    if state.live.as_ref() != old || (signalled && !done.returned) {
+        return RollStep::FlipBack;
     }
-    match (state.new_runs, &done.probe) {
-        (true, _) => Step::StopNew,
-        (false, Some(_)) => Step::Sweep,
-        (false, None) => Step::FinishBack,
+    match (state.new_running, &done.probe) {
+        (true, _) => RollStep::StopNew,
+        (false, Some(_)) => RollStep::DeleteProbe,
+        (false, None) => RollStep::FinishRollback,
     }
 }
 
-/// The names of the steps that are left if nothing goes wrong.
+/// Returns the names of the remaining steps, assuming that all of them succeed.
 pub fn outline(journal: &Journal) -> Vec<&'static str> {
     let old = journal.running_old();
     let mut state = State {
         journal: journal.clone(),
         live: journal.old.as_ref().map(|old| old.slot.clone()),
-        old_runs: old.is_some(),
-        new_runs: journal.done.started,
+        old_running: old.is_some(),
+        new_running: journal.done.started,
     };
     let mut steps = Vec::new();
     for _ in 0..STEPS_MAX {
         let step = plan(&state);
         steps.push(step.name());
-        if matches!(step, Step::Finish | Step::FinishBack | Step::Abandon(_)) {
+        if matches!(step, RollStep::Finish | RollStep::FinishRollback | RollStep::Abandon(_)) {
             break;
         }
-        succeed(&mut state, &step);
+        simulate_success(&mut state, &step);
     }
     steps
 }
 
-/// No roll has more steps than there are.
+/// An upper bound on the number of steps in a roll.
 const STEPS_MAX: usize = 24;
 
-/// What there is after a step that went well.
-fn succeed(state: &mut State, step: &Step) {
-    // The address that a slot will have is not known; any will do.
-    let somewhere = Some(SocketAddr::from(([127, 0, 0, 1], 1)));
+/// Updates `state` as if `step` had succeeded.
+fn simulate_success(state: &mut State, step: &RollStep) {
+    // The real address is not known yet, and the plan does not depend on it.
+    let placeholder = Some(SocketAddr::from(([127, 0, 0, 1], 1)));
     let done = &mut state.journal.done;
     match step {
-        Step::Backup => done.backed_up = true,
-        Step::Material => done.material = true,
-        Step::Start => (done.begun, done.started, state.new_runs) = (true, true, true),
-        Step::Ready => done.address = somewhere,
-        Step::Probe => done.probed = true,
-        Step::Flip => state.live = Some(state.journal.new.slot.clone()),
-        Step::Drain => done.end = Some(End::Told),
-        Step::Cool => done.cooled = true,
-        Step::Lease => done.lease = true,
-        Step::Confirm => done.confirmed = true,
-        Step::Warm => done.warmed = Some(true),
-        Step::Restart => state.new_runs = true,
-        Step::Retire => state.old_runs = false,
-        Step::EndOld => (done.ended, state.old_runs) = (true, false),
-        Step::Restore => (done.restored, done.probe) = (true, None),
-        Step::StartOld => (done.restarted, state.old_runs) = (true, true),
-        Step::ReadyOld => done.again = somewhere,
-        Step::FlipBack => {
+        RollStep::Backup => done.backed_up = true,
+        RollStep::CopyKeyMaterial => done.material = true,
+        RollStep::Start => (done.begun, done.started, state.new_running) = (true, true, true),
+        RollStep::Ready => done.address = placeholder,
+        RollStep::Probe => done.probed = true,
+        RollStep::Flip => state.live = Some(state.journal.new.slot.clone()),
+        RollStep::Drain => done.end = Some(ShutdownState::Told),
+        RollStep::StopStandby => done.cooled = true,
+        RollStep::WaitForLeader => done.lease = true,
+        RollStep::Confirm => done.confirmed = true,
+        RollStep::StartStandby => done.warmed = Some(true),
+        RollStep::Restart => state.new_running = true,
+        RollStep::Retire => state.old_running = false,
+        RollStep::StopOld => (done.ended, state.old_running) = (true, false),
+        RollStep::Restore => (done.restored, done.probe) = (true, None),
+        RollStep::StartOld => (done.restarted, state.old_running) = (true, true),
+        RollStep::ReadyOld => done.again = placeholder,
+        RollStep::FlipBack => {
             done.returned = true;
             state.live = state.journal.old.as_ref().map(|old| old.slot.clone());
         }
-        Step::StopNew => state.new_runs = false,
-        Step::Sweep => done.probe = None,
-        Step::Finish | Step::FinishBack | Step::Abandon(_) => {}
+        RollStep::StopNew => state.new_running = false,
+        RollStep::DeleteProbe => done.probe = None,
+        RollStep::Finish | RollStep::FinishRollback | RollStep::Abandon(_) => {}
     }
 }
 
-impl Step {
-    /// Whether the roll has succeeded before it: a failure is then no reason to go back.
-    pub fn is_afterwards(&self, journal: &Journal) -> bool {
+impl RollStep {
+    /// Returns whether this step runs after the roll has succeeded, so that a failure does not
+    /// cause a rollback.
+    pub fn runs_after_success(&self, journal: &Journal) -> bool {
         match self {
-            Self::Finish | Self::Warm | Self::Restart => true,
+            Self::Finish | Self::StartStandby | Self::Restart => true,
             Self::Retire => !journal.outage,
             _ => false,
         }
     }
 
-    /// For programs, and for the dry run.
+    /// Returns the name used in JSON events and dry runs.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Backup => "backup",
-            Self::Material => "material",
+            Self::CopyKeyMaterial => "material",
             Self::Start => "start",
             Self::Ready => "ready",
             Self::Probe => "probe",
             Self::Flip => "flip",
-            Self::Cool => "cool",
+            Self::StopStandby => "cool",
             Self::Drain => "drain",
-            Self::Lease => "lease",
+            Self::WaitForLeader => "lease",
             Self::Confirm => "confirm",
-            Self::Warm => "warm",
+            Self::StartStandby => "warm",
             Self::Restart => "restart",
             Self::Retire => "retire",
             Self::Finish => "finish",
             Self::Abandon(_) => "abandon",
-            Self::EndOld => "end-old",
+            Self::StopOld => "end-old",
             Self::Restore => "restore",
             Self::StartOld => "start-old",
             Self::ReadyOld => "ready-old",
             Self::FlipBack => "flip-back",
             Self::StopNew => "stop-new",
-            Self::Sweep => "sweep",
-            Self::FinishBack => "finish-back",
+            Self::DeleteProbe => "sweep",
+            Self::FinishRollback => "finish-back",
         }
     }
 }

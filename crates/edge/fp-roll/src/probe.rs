@@ -1,5 +1,5 @@
-//! What is asked of a slot: readiness, who leads, and whether it serves a workspace from its
-//! creation to its end.
+//! Probes a slot: checks its readiness, reads the leader's Lease, and creates and deletes a test
+//! workspace.
 
 mod caches;
 
@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 
 use crate::files;
 use crate::http::{self, Client};
-use crate::layout::SlotFolder;
+use crate::key_material;
+use crate::layout::SlotDir;
 use crate::limits;
-use crate::material;
 
 const KCP_ADMIN: &str = "kcp-admin";
 const SHARD_ADMIN: &str = "shard-admin";
@@ -26,54 +26,56 @@ pub enum Error {
     File(#[from] files::Error),
     #[error(transparent)]
     Http(#[from] http::Error),
-    #[error("{kubeconfig} has no token of {user}")]
+    #[error("{kubeconfig} has no token for {user}")]
     NoToken { kubeconfig: String, user: &'static str },
     #[error(
-        "workspace {name} is not Ready after {secs} s (phase {phase:?}): nobody leads, or the controllers do not work"
+        "workspace {name} is not Ready after {secs} s (phase {phase:?}): there is no leader, \
+         or the controllers are not working"
     )]
     NotReady { name: String, secs: u64, phase: String },
-    #[error("workspace {name} is not gone {secs} s after its deletion")]
-    NotGone { name: String, secs: u64 },
-    /// The caller stopped it.
-    #[error("the probe was cut short")]
-    CutShort,
+    #[error("workspace {name} still exists {secs} s after it was deleted")]
+    NotDeleted { name: String, secs: u64 },
+    /// The caller cancelled the probe.
+    #[error("the probe was cancelled")]
+    Cancelled,
 }
 
-/// Asks one slot, or the front, with a slot's certificates and tokens.
+/// Sends requests to a slot, directly or through the front, using the slot's certificates and
+/// tokens.
 pub struct Prober {
     client: Client,
-    quick: Client,
-    slot: SlotFolder,
+    quick_client: Client,
+    slot: SlotDir,
 }
 
-/// Who leads.
+/// The controllers' leader election Lease.
 pub struct Lease {
     pub holder: String,
     resource_version: String,
 }
 
 impl Prober {
-    pub fn new(slot: &SlotFolder, address: SocketAddr, public_url: &str) -> Result<Self, Error> {
-        let authorities = material::authorities(slot)?;
-        let client = |timeout| Client::new(address, public_url, &authorities, timeout);
+    pub fn new(slot: &SlotDir, address: SocketAddr, public_url: &str) -> Result<Self, Error> {
+        let ca_certs = key_material::ca_certs(slot)?;
+        let client = |timeout| Client::new(address, public_url, &ca_certs, timeout);
         Ok(Self {
             client: client(limits::REQUEST_TIMEOUT)?,
-            quick: client(limits::READYZ_TIMEOUT)?,
+            quick_client: client(limits::READYZ_TIMEOUT)?,
             slot: slot.clone(),
         })
     }
 
     pub fn readyz(&self) -> Result<(), Error> {
-        self.quick.get("/readyz", None)?;
+        self.quick_client.get("/readyz", None)?;
         Ok(())
     }
 
     /// Whether the slot is shutting down.
-    pub fn is_leaving(&self) -> Result<bool, Error> {
+    pub fn is_shutting_down(&self) -> Result<bool, Error> {
         let token = self.token(SHARD_ADMIN)?;
-        let answer = self.quick.get("/readyz/shutdown", Some(&token));
-        // Soon after the signal it accepts no more connections.
-        Ok(answer.is_err_and(|error| matches!(error.code(), None | Some(500))))
+        let response = self.quick_client.get("/readyz/shutdown", Some(&token));
+        // A connection error also counts, because the slot stops accepting soon after the signal.
+        Ok(response.is_err_and(|error| matches!(error.code(), None | Some(500))))
     }
 
     fn token(&self, user: &'static str) -> Result<String, Error> {
@@ -88,21 +90,21 @@ impl Prober {
             .ok_or_else(|| Error::NoToken { kubeconfig: path.display().to_string(), user })
     }
 
-    /// The Lease of the controllers; `None` where there is none.
+    /// Returns the controllers' Lease, or `None` if it does not exist.
     pub fn lease(&self) -> Result<Option<Lease>, Error> {
-        let found = match self.quick.get(LEASE, Some(&self.token(SHARD_ADMIN)?)) {
+        let response = match self.quick_client.get(LEASE, Some(&self.token(SHARD_ADMIN)?)) {
             Err(e) if e.code() == Some(404) => return Ok(None),
-            found => found?,
+            response => response?,
         };
         let text = |v: &Value| v.as_str().unwrap_or_default().to_owned();
         Ok(Some(Lease {
-            holder: text(&found["spec"]["holderIdentity"]),
-            resource_version: text(&found["metadata"]["resourceVersion"]),
+            holder: text(&response["spec"]["holderIdentity"]),
+            resource_version: text(&response["metadata"]["resourceVersion"]),
         }))
     }
 
-    /// Deletes the Lease of one who has ended without giving it back, unless somebody has written
-    /// it since.
+    /// Deletes a Lease whose holder exited without releasing it. Does nothing if the Lease has
+    /// changed since it was read.
     pub fn delete_lease(&self, lease: &Lease) -> Result<(), Error> {
         let options = json!({
             "kind": "DeleteOptions", "apiVersion": "v1",
@@ -110,17 +112,17 @@ impl Prober {
         });
         match self.client.delete(LEASE, &self.token(SHARD_ADMIN)?, &options) {
             Err(e) if matches!(e.code(), Some(404 | 409)) => Ok(()),
-            done => Ok(done.map(drop)?),
+            result => Ok(result.map(drop)?),
         }
     }
 
-    /// Makes a workspace, waits until it is Ready, deletes it, waits until it is gone. One that is
-    /// there already is an earlier attempt's. Stops once `goes_on` returns false.
-    pub fn workspace(
+    /// Creates a workspace, waits until it is Ready, deletes it and waits until it is gone. Reuses
+    /// a workspace left by an earlier attempt. Stops once `should_continue` returns false.
+    pub fn probe_workspace(
         &self,
         name: &str,
-        patience: Duration,
-        goes_on: &dyn Fn() -> bool,
+        timeout: Duration,
+        should_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         let token = self.token(KCP_ADMIN)?;
         let workspace = json!({
@@ -128,56 +130,57 @@ impl Prober {
             "metadata": {"name": name},
             "spec": {"type": {"name": "universal", "path": "root"}},
         });
-        match retry(goes_on, || self.client.post(WORKSPACES, &token, &workspace))? {
+        match retry(should_continue, || self.client.post(WORKSPACES, &token, &workspace))? {
             Err(e) if e.code() == Some(409) => {}
-            made => drop(made?),
+            created => drop(created?),
         }
-        let (path, began) = (format!("{WORKSPACES}/{name}"), Instant::now());
+        let (path, start) = (format!("{WORKSPACES}/{name}"), Instant::now());
         loop {
-            // Time that the host lost during a look is not the slot's: there is one look more.
-            let is_last = began.elapsed() > patience;
-            let found = match retry(goes_on, || self.client.get(&path, Some(&token)))? {
+            // Check the deadline before the request, so that the slot gets one more attempt if the
+            // host stalls.
+            let is_last_attempt = start.elapsed() > timeout;
+            let response = match retry(should_continue, || self.client.get(&path, Some(&token)))? {
                 // An earlier attempt saw it become Ready, and deleted it.
                 Err(e) if e.code() == Some(404) => return Ok(()),
-                found => found?,
+                response => response?,
             };
-            let phase = found["status"]["phase"].as_str().unwrap_or_default();
+            let phase = response["status"]["phase"].as_str().unwrap_or_default();
             if phase == "Ready" {
                 break;
             }
-            if is_last {
+            if is_last_attempt {
                 let (name, phase) = (name.to_owned(), phase.to_owned());
-                return Err(Error::NotReady { name, secs: patience.as_secs(), phase });
+                return Err(Error::NotReady { name, secs: timeout.as_secs(), phase });
             }
-            std::thread::sleep(limits::POLL);
+            std::thread::sleep(limits::POLL_INTERVAL);
         }
-        self.remove(name, patience, goes_on)
+        self.delete_workspace(name, timeout, should_continue)
     }
 
-    /// Deletes a probe's workspace, if it is there, and waits until it is gone.
-    pub fn remove(
+    /// Deletes a probe workspace if it exists, and waits until it is gone.
+    pub fn delete_workspace(
         &self,
         name: &str,
-        patience: Duration,
-        goes_on: &dyn Fn() -> bool,
+        timeout: Duration,
+        should_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         let (token, path) = (self.token(KCP_ADMIN)?, format!("{WORKSPACES}/{name}"));
-        let gone = |e: &http::Error| e.code() == Some(404);
-        match retry(goes_on, || self.client.delete(&path, &token, &json!({})))? {
-            Err(e) if gone(&e) => return Ok(()),
-            asked => drop(asked?),
+        let is_not_found = |e: &http::Error| e.code() == Some(404);
+        match retry(should_continue, || self.client.delete(&path, &token, &json!({})))? {
+            Err(e) if is_not_found(&e) => return Ok(()),
+            result => drop(result?),
         }
-        let began = Instant::now();
+        let start = Instant::now();
         loop {
-            let is_last = began.elapsed() > patience;
-            match retry(goes_on, || self.client.get(&path, Some(&token)))? {
-                Err(e) if gone(&e) => return Ok(()),
-                found => drop(found?),
+            let is_last_attempt = start.elapsed() > timeout;
+            match retry(should_continue, || self.client.get(&path, Some(&token)))? {
+                Err(e) if is_not_found(&e) => return Ok(()),
+                response => drop(response?),
             }
-            if is_last {
-                return Err(Error::NotGone { name: name.to_owned(), secs: patience.as_secs() });
+            if is_last_attempt {
+                return Err(Error::NotDeleted { name: name.to_owned(), secs: timeout.as_secs() });
             }
-            std::thread::sleep(limits::POLL);
+            std::thread::sleep(limits::POLL_INTERVAL);
         }
     }
 }
@@ -186,22 +189,22 @@ impl Prober {
 /// restarts.
 ///
 /// # Errors
-/// [`Error::CutShort`] once `goes_on` returns false.
+/// Returns [`Error::Cancelled`] once `should_continue` returns false.
 fn retry(
-    goes_on: &dyn Fn() -> bool,
+    should_continue: &dyn Fn() -> bool,
     send: impl Fn() -> Result<Value, http::Error>,
 ) -> Result<Result<Value, http::Error>, Error> {
-    let began = Instant::now();
+    let start = Instant::now();
     loop {
-        let answer = send();
-        if !goes_on() {
-            return Err(Error::CutShort);
+        let response = send();
+        if !should_continue() {
+            return Err(Error::Cancelled);
         }
-        match answer {
-            Err(error) if error.is_temporary() && began.elapsed() < limits::TROUBLE_MAX => {
-                std::thread::sleep(limits::PAUSE);
+        match response {
+            Err(error) if error.is_temporary() && start.elapsed() < limits::RETRY_TIMEOUT => {
+                std::thread::sleep(limits::RETRY_DELAY);
             }
-            answer => return Ok(answer),
+            response => return Ok(response),
         }
     }
 }

@@ -1,7 +1,7 @@
-//! Which program a slot runs, when the file at its path may have been replaced since.
+//! Tracks the binary that a slot is running, even after the file at its path has been replaced.
 //!
-//! A package manager puts the new version where the old one was. What runs is still the old one,
-//! and it is what the new one is compared with, and what a way back starts.
+//! A package manager installs the new version over the old one while the old one is still running.
+//! A roll needs the old binary to compare manifests and to roll back.
 
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -13,9 +13,9 @@ use crate::config::Program;
 use crate::files;
 use crate::layout::Layout;
 
-const KEPT: &str = "program";
+const SAVED_NAME: &str = "program";
 
-/// A file as it was: another content has another of these.
+/// File metadata that changes when the file is modified or replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FileId {
@@ -28,29 +28,29 @@ pub struct FileId {
 
 impl FileId {
     pub fn of(path: &Path) -> io::Result<Self> {
-        let found = std::fs::metadata(path)?;
+        let metadata = std::fs::metadata(path)?;
         Ok(Self {
-            dev: found.dev(),
-            inode: found.ino(),
-            bytes: found.size(),
-            changed_secs: found.mtime(),
-            changed_nanos: found.mtime_nsec(),
+            dev: metadata.dev(),
+            inode: metadata.ino(),
+            bytes: metadata.size(),
+            changed_secs: metadata.mtime(),
+            changed_nanos: metadata.mtime_nsec(),
         })
     }
 }
 
-/// Where the program of a process is: at its path, or, when that has been replaced, where the
-/// kernel keeps it while the process runs.
-pub fn of_process(pid: u32, started: &FileId, path: &Path) -> PathBuf {
+/// Returns `path` if the file is unchanged since the process started, and `/proc/<pid>/exe`
+/// otherwise.
+pub fn running_binary(pid: u32, started: &FileId, path: &Path) -> PathBuf {
     match FileId::of(path) {
-        Ok(there) if there == *started => path.to_owned(),
+        Ok(current) if current == *started => path.to_owned(),
         _ => format!("/proc/{pid}/exe").into(),
     }
 }
 
-/// Links or copies a program into a folder, so that it survives an upgrade of its package.
-pub fn keep(program: &Path, folder: &Path) -> Result<PathBuf, files::Error> {
-    let (new, kept) = (folder.join("program.new"), folder.join(KEPT));
+/// Links or copies a binary into `dir`, so that it survives a package upgrade.
+pub fn save(program: &Path, dir: &Path) -> Result<PathBuf, files::Error> {
+    let (new, saved) = (dir.join("program.new"), dir.join(SAVED_NAME));
     let failed = |source| files::Error::Write { path: new.clone(), source };
     files::remove(&new)?;
     if std::fs::hard_link(program, &new).is_err() {
@@ -58,17 +58,17 @@ pub fn keep(program: &Path, folder: &Path) -> Result<PathBuf, files::Error> {
         std::fs::set_permissions(&new, PermissionsExt::from_mode(0o700)).map_err(failed)?;
         std::fs::File::open(&new).and_then(|copy| copy.sync_all()).map_err(failed)?;
     }
-    std::fs::rename(&new, &kept).map_err(failed)?;
-    // A rename between two links to one file leaves both.
+    std::fs::rename(&new, &saved).map_err(failed)?;
+    // `rename` does nothing if both paths are links to the same file.
     files::remove(&new)?;
-    Ok(kept)
+    Ok(saved)
 }
 
-/// The program that the last roll ran. The file at its own path may be a newer one by now, which
-/// no roll has checked.
+/// Returns `configured` with the binary that the last roll saved. The configured path may now hold
+/// a newer binary that no roll has checked.
 pub fn last_rolled(layout: &Layout, configured: &Program) -> Program {
-    let kept = Some(layout.folder().join(KEPT)).filter(|kept| kept.is_file());
-    Program { binary: kept.unwrap_or_else(|| configured.binary.clone()), ..configured.clone() }
+    let saved = Some(layout.dir().join(SAVED_NAME)).filter(|saved| saved.is_file());
+    Program { binary: saved.unwrap_or_else(|| configured.binary.clone()), ..configured.clone() }
 }
 
 #[cfg(test)]
@@ -76,17 +76,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_that_was_replaced_is_found_at_its_process() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("x");
+    fn finds_replaced_binary_through_proc() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("x");
         std::fs::write(&path, "old").expect("write");
-        let started = FileId::of(&path).expect("it is there");
-        assert_eq!(of_process(7, &started, &path), path);
-        let new = folder.path().join("new");
+        let started = FileId::of(&path).expect("the file exists");
+        assert_eq!(running_binary(7, &started, &path), path);
+        let new = dir.path().join("new");
         std::fs::write(&new, "new").expect("write");
         std::fs::rename(&new, &path).expect("rename");
-        assert_eq!(of_process(7, &started, &path), Path::new("/proc/7/exe"));
+        assert_eq!(running_binary(7, &started, &path), Path::new("/proc/7/exe"));
         std::fs::remove_file(&path).expect("remove");
-        assert_eq!(of_process(7, &started, &path), Path::new("/proc/7/exe"));
+        assert_eq!(running_binary(7, &started, &path), Path::new("/proc/7/exe"));
     }
 }

@@ -23,25 +23,25 @@ use crate::error::Error;
 use crate::process::{Process, Role};
 use crate::{files, launch, layout, limits, lock};
 
-/// Why the supervisor has ended.
+/// The reason the supervisor exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ended {
+pub enum ExitReason {
     /// SIGTERM or SIGINT. The slots have been stopped.
     Stopped,
-    /// SIGHUP. The slots still run, and the caller should execute the program again.
+    /// SIGHUP. The slots are still running, and the caller should re-exec the binary.
     Reload,
 }
 
 /// Supervises the slots until a signal arrives.
-pub fn run(cx: &Context) -> Result<Ended, Error> {
-    files::make_folder(cx.layout.folder())?;
+pub fn run(cx: &Context) -> Result<ExitReason, Error> {
+    files::create_private_dir(cx.layout.dir())?;
     let _lock = lock::for_supervisor(&cx.layout)?;
     let socket = cx.layout.supervisor_socket();
     files::remove(&socket)?;
     let inputs = Inputs::open(cx);
     let mut inputs =
-        inputs.map_err(|e| Error::Failed(format!("listen on {}: {e}", socket.display())))?;
-    cx.events.step("supervise", &format!("supervising {}", cx.layout.folder().display()));
+        inputs.map_err(|e| Error::Failed(format!("cannot listen on {}: {e}", socket.display())))?;
+    cx.events.step("supervise", &format!("supervising {}", cx.layout.dir().display()));
     let mut repairs = Repairs::default();
     let mut reported = None;
     loop {
@@ -54,21 +54,21 @@ pub fn run(cx: &Context) -> Result<Ended, Error> {
         match cx.runtime.block_on(inputs.next()) {
             Input::Check => {}
             Input::Request(stream) => serve(cx, stream),
-            Input::End(Ended::Reload) => return Ok(Ended::Reload),
-            Input::End(Ended::Stopped) => break,
+            Input::Exit(ExitReason::Reload) => return Ok(ExitReason::Reload),
+            Input::Exit(ExitReason::Stopped) => break,
         }
     }
     drop(inputs);
     stop_slots(cx)?;
-    Ok(Ended::Stopped)
+    Ok(ExitReason::Stopped)
 }
 
 fn serve(cx: &Context, stream: UnixStream) {
-    // The socket's mode is only set after it has been created.
+    // Check the peer's uid, because another user could connect before the socket's mode is set.
     if stream.peer_cred().is_ok_and(|peer| peer.uid() == geteuid().as_raw())
         && let Err(error) = stream.into_std().and_then(|stream| launch::serve(cx, &stream))
     {
-        cx.events.warning(&format!("serve a roll's request: {error}"));
+        cx.events.warning(&format!("cannot serve a roll's request: {error}"));
     }
 }
 
@@ -86,7 +86,7 @@ fn stop_slots(cx: &Context) -> Result<(), Error> {
 enum Input {
     Check,
     Request(UnixStream),
-    End(Ended),
+    Exit(ExitReason),
 }
 
 struct Inputs {
@@ -115,12 +115,12 @@ impl Inputs {
     async fn next(&mut self) -> Input {
         tokio::select! {
             biased;
-            _ = self.terminate.recv() => Input::End(Ended::Stopped),
-            _ = self.interrupt.recv() => Input::End(Ended::Stopped),
+            _ = self.terminate.recv() => Input::Exit(ExitReason::Stopped),
+            _ = self.interrupt.recv() => Input::Exit(ExitReason::Stopped),
             Ok((stream, _)) = self.listener.accept() => Input::Request(stream),
-            _ = self.hangup.recv() => Input::End(Ended::Reload),
+            _ = self.hangup.recv() => Input::Exit(ExitReason::Reload),
             _ = self.child.recv() => Input::Check,
-            () = tokio::time::sleep(limits::SUPERVISE_EVERY) => Input::Check,
+            () = tokio::time::sleep(limits::SUPERVISE_INTERVAL) => Input::Check,
         }
     }
 }

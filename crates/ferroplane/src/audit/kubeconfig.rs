@@ -1,4 +1,4 @@
-//! The client of the audit webhook, which a file in kubeconfig format describes.
+//! Builds the audit webhook client from a file in kubeconfig format.
 
 use std::io;
 use std::path::Path;
@@ -7,8 +7,8 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use fp_audit::webhook::Post;
-use fp_net::{PemPair, Upstream};
+use fp_audit::webhook::PostFn;
+use fp_net::{CertAndKey, Upstream};
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http_body_util::{BodyExt, Limited};
@@ -27,18 +27,20 @@ const UNSUPPORTED: [&str; 7] = [
     "as",
 ];
 
-pub fn client(file: &Path) -> Result<Post> {
+pub fn client(file: &Path) -> Result<PostFn> {
     let config: Value = config_file::read(file)?;
-    let context = named(&config, "context", &config["current-context"]);
-    let (cluster, user) =
-        (named(&config, "cluster", &context["cluster"]), named(&config, "user", &context["user"]));
-    let server = cluster["server"].as_str().context("the current context names no server")?;
+    let context = find_by_name(&config, "context", &config["current-context"]);
+    let (cluster, user) = (
+        find_by_name(&config, "cluster", &context["cluster"]),
+        find_by_name(&config, "user", &context["user"]),
+    );
+    let server = cluster["server"].as_str().context("the current context has no server")?;
     for key in UNSUPPORTED {
         let is_unset = |section: &Value| matches!(section[key], Value::Null | Value::Bool(false));
         ensure!(is_unset(cluster) && is_unset(user), "{key} is not supported");
     }
     let identity = match (pem(file, user, "client-certificate")?, pem(file, user, "client-key")?) {
-        (Some(chain), Some(key)) => Some(PemPair { chain, key }),
+        (Some(chain), Some(key)) => Some(CertAndKey { chain, key }),
         (None, None) => None,
         _ => bail!("client-certificate and client-key must be set together"),
     };
@@ -61,19 +63,19 @@ pub fn client(file: &Path) -> Result<Post> {
 }
 
 /// Finds a context, cluster or user by name.
-fn named<'a>(config: &'a Value, kind: &str, name: &Value) -> &'a Value {
+fn find_by_name<'a>(config: &'a Value, kind: &str, name: &Value) -> &'a Value {
     let mut entries = config[format!("{kind}s")].as_array().into_iter().flatten();
     entries.find(|entry| entry["name"] == *name).map_or(&Value::Null, |entry| &entry[kind])
 }
 
-/// Reads `<key>-data`, or the file that `key` names relative to the kubeconfig.
+/// Reads `<key>-data`, or else the file named by `key`, relative to the kubeconfig.
 fn pem(kubeconfig: &Path, section: &Value, key: &str) -> Result<Option<Vec<u8>>> {
     if let Some(data) = section[format!("{key}-data")].as_str() {
         return STANDARD.decode(data).map(Some).with_context(|| format!("{key}-data"));
     }
     section[key]
         .as_str()
-        .map(|file| config_file::referenced(&kubeconfig.with_file_name(file)))
+        .map(|file| config_file::read_referenced(&kubeconfig.with_file_name(file)))
         .transpose()
 }
 

@@ -1,23 +1,22 @@
 //! Every flag of `start`. Source of names and defaults: `kcp start options`.
 
-use Class::{NoMeaning, Refused};
-use Kind::{Bool, List, Value};
+use FlagKind::{Bool, List, Value};
+use Support::{Ignored, Unsupported};
 
-/// What we do with a flag.
+/// How this server handles a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
-    /// It acts.
-    Acts,
-    /// It has no meaning here: accepted, with one warning line.
-    NoMeaning,
-    /// Its feature is not here yet: refused by name.
-    Refused,
+pub enum Support {
+    Supported,
+    /// The flag does not apply to this server. It is accepted with a warning.
+    Ignored,
+    /// The feature is not implemented yet, so the flag is rejected.
+    Unsupported,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FlagKind {
     Bool,
-    /// Takes a value; the last one counts.
+    /// Takes a value. If the flag is repeated, the last value is used.
     Value,
     /// Takes comma-separated values and may be repeated.
     List,
@@ -25,12 +24,12 @@ pub enum Kind {
 
 pub struct Flag {
     pub name: &'static str,
-    pub kind: Kind,
-    pub class: Class,
+    pub kind: FlagKind,
+    pub support: Support,
     pub group: &'static str,
-    /// Shown by `start --help`. `start options` shows every flag.
+    /// Whether `start --help` shows the flag. `start options` shows every flag.
     pub is_common: bool,
-    /// As `--help` shows it.
+    /// The default value, as shown in `--help`.
     pub default: &'static str,
     pub help: &'static str,
 }
@@ -39,210 +38,233 @@ struct Group {
     title: &'static str,
     is_common: bool,
     /// Name, kind, default and help.
-    flags: &'static [(&'static str, Kind, &'static str, &'static str)],
+    flags: &'static [(&'static str, FlagKind, &'static str, &'static str)],
 }
 
 pub fn all() -> impl Iterator<Item = Flag> {
-    let acting = ACTING.iter().flat_map(|&Group { title: group, is_common, flags }| {
+    let supported = SUPPORTED.iter().flat_map(|&Group { title: group, is_common, flags }| {
         flags.iter().map(move |&(name, kind, default, help)| Flag {
             name,
             kind,
-            class: Class::Acts,
+            support: Support::Supported,
             group,
             is_common,
             default,
             help,
         })
     });
-    let others = PLAIN.iter().flat_map(|&(class, kind, names)| {
-        let group = match class {
-            Refused => "Not available in this version",
-            _ => "Accepted for compatibility with kcp, without effect",
+    let others = IGNORED_OR_UNSUPPORTED.iter().flat_map(|&(support, kind, names)| {
+        let group = match support {
+            Unsupported => "Not available in this version",
+            _ => "Accepted for compatibility with kcp, but ignored",
         };
         names.iter().map(move |name| Flag {
             name,
             kind,
-            class,
+            support,
             group,
             is_common: false,
             default: "",
             help: "",
         })
     });
-    acting.chain(others)
+    supported.chain(others)
 }
 
 #[rustfmt::skip]
-const ACTING: &[Group] = &[
+const SUPPORTED: &[Group] = &[
     Group { title: "General", is_common: true, flags: &[
         ("root-directory", Value, ".kcp",
-            "Where files are kept. Empty: no files, and --etcd-servers must be given"),
+            "The directory for the server's files. If empty, no files are written and \
+             --etcd-servers is required"),
         ("batteries-included", List, "admin,workspace-types",
-            "Bootstrap content: admin, user, workspace-types, metrics-viewer; +x and -x change the default"),
+            "The bootstrap content to create: admin, user, workspace-types, metrics-viewer. \
+             Use +name or -name to modify the default set"),
         ("feature-gates", List, "",
-            "Name=true|false pairs; gates that are not built give one warning line"),
+            "Feature gates as Name=true|false pairs. Gates cannot be changed in this version, \
+             and trying to logs a warning"),
         ("accept-unenforced", List, "",
-            "Start although these are not enforced by this version: 'admission' (policies and webhook configurations in the store), 'quota' (ResourceQuotas in the store). Not a flag of kcp"),
+            "Start even if the store contains objects that this version does not enforce: \
+             'admission' (policies and webhook configurations), 'quota' (ResourceQuotas). Not a \
+             kcp flag"),
     ]},
     Group { title: "Serving", is_common: true, flags: &[
         ("bind-address", Value, "0.0.0.0", "The address to serve on"),
         ("secure-port", Value, "6443", "The port to serve on"),
         ("experimental-bind-free-port", Bool, "false",
-            "Serve on a free port; needs --secure-port=0. It is printed and written to <root>/port"),
-        ("external-hostname", Value, "", "The host name under which clients reach this server"),
-        ("shard-base-url", Value, "", "The URL of this shard for other shards"),
-        ("shard-external-url", Value, "", "The URL that users see"),
+            "Serve on a free port, which is printed and written to <root>/port. Requires \
+             --secure-port=0"),
+        ("external-hostname", Value, "", "The host name that clients use to reach this server"),
+        ("shard-base-url", Value, "", "The URL that other shards use to reach this shard"),
+        ("shard-external-url", Value, "", "The URL of this shard that is advertised to users"),
         ("shard-virtual-workspace-url", Value, "", "The base URL of virtual workspaces"),
         ("run-virtual-workspaces", Bool, "true", "Serve the built-in virtual workspaces"),
         ("miniproxy-mapping-file", Value, "",
-            "External backends under /services/, in the format of kcp-front-proxy's mapping file"),
+            "A file that maps paths under /services/ to external backends, in the format of \
+             kcp-front-proxy's mapping file"),
     ]},
     Group { title: "TLS", is_common: true, flags: &[
         ("cert-dir", Value, "<root-directory>",
-            "Where apiserver.crt and apiserver.key are, unless --tls-* are given"),
-        ("tls-cert-file", Value, "", "The serving certificate, PEM"),
-        ("tls-private-key-file", Value, "", "The serving key, PEM"),
-        ("tls-sni-cert-key", List, "", "Further serving pairs, cert,key[:name,...]"),
-        ("tls-min-version", Value, "VersionTLS12", "VersionTLS12 or VersionTLS13"),
+            "The directory for apiserver.crt and apiserver.key. Ignored if --tls-cert-file is set"),
+        ("tls-cert-file", Value, "", "The serving certificate in PEM format"),
+        ("tls-private-key-file", Value, "", "The private key for --tls-cert-file in PEM format"),
+        ("tls-sni-cert-key", List, "", "An additional serving certificate and key, as cert,key[:name,...]. Can be repeated"),
+        ("tls-min-version", Value, "VersionTLS12", "The minimum TLS version: VersionTLS12 or VersionTLS13"),
         ("root-ca-file", Value, "",
-            "The CA bundle published in every namespace; default: the serving CA"),
+            "The CA bundle to publish in every namespace. Defaults to the serving CA"),
     ]},
     Group { title: "Authentication and authorization", is_common: true, flags: &[
         ("service-account-key-file", List, "",
-            "Keys that verify service account tokens; checked at start"),
+            "The keys for verifying service account tokens. Validated at startup"),
         ("service-account-private-key-file", Value, "",
-            "The key that signs service account tokens; checked at start"),
-        ("token-auth-file", Value, "", "CSV of token,user,uid,groups"),
-        ("client-ca-file", Value, "", "CAs whose client certificates authenticate"),
-        ("anonymous-auth", Bool, "true", "Requests without credentials are system:anonymous"),
+            "The key for signing service account tokens. Validated at startup"),
+        ("token-auth-file", Value, "", "A CSV file of static tokens, with the columns token,user,uid,groups"),
+        ("client-ca-file", Value, "", "The CA bundle for verifying client certificates"),
+        ("anonymous-auth", Bool, "true", "Authenticate requests without credentials as system:anonymous"),
         ("authorization-always-allow-paths", List, "/healthz,/readyz,/livez",
             "Paths that need no authorization"),
         ("kubeconfig-path", Value, "admin.kubeconfig",
-            "Where the admin kubeconfig is written, relative to the root directory"),
+            "The path of the generated admin kubeconfig, relative to the root directory"),
     ]},
     Group { title: "Storage", is_common: true, flags: &[
         ("etcd-servers", List, "embedded",
-            "The store: 'embedded' (SQLite under the root directory), sqlite://<file>, postgres://user:password@host:port/database with libpq's sslmode, sslrootcert, sslcert, sslkey and options, or the https:// or http:// URLs of an etcd"),
+            "The store to use: 'embedded' (SQLite in the root directory), sqlite://<file>, \
+             postgres://user:password@host:port/database, or the https:// or http:// URLs of an \
+             etcd cluster. PostgreSQL URLs accept libpq's sslmode, sslrootcert, sslcert, sslkey \
+             and options"),
         ("etcd-cafile", Value, "",
-            "The authority of the certificates of a store at PostgreSQL or etcd"),
-        ("etcd-certfile", Value, "", "The client certificate for a store at PostgreSQL or etcd"),
-        ("etcd-keyfile", Value, "", "The key of --etcd-certfile"),
-        ("etcd-prefix", Value, "/registry", "What all keys begin with"),
-        ("etcd-compaction-interval", Value, "5m0s", "How often history is compacted; 0 is never"),
+            "The CA bundle for verifying the PostgreSQL or etcd server"),
+        ("etcd-certfile", Value, "", "The client certificate for PostgreSQL or etcd"),
+        ("etcd-keyfile", Value, "", "The private key for --etcd-certfile"),
+        ("etcd-prefix", Value, "/registry", "The prefix of all keys in the store"),
+        ("etcd-compaction-interval", Value, "5m0s", "How often to compact the store's history. 0 disables compaction"),
     ]},
     Group { title: "Controllers", is_common: true, flags: &[
         ("run-controllers", Bool, "true", "Run the controllers in this process"),
         ("enable-leader-election", Bool, "false",
-            "Of the servers on one store with this flag, only the elected leader bootstraps and runs the controllers"),
+            "Elect a leader among the servers that share a store. Only the leader runs \
+             bootstrap and the controllers"),
     ]},
-    Group { title: "Limits and fairness (not flags of kcp)", is_common: true, flags: &[
+    Group { title: "Limits and fairness (not kcp flags)", is_common: true, flags: &[
         ("outbound-allowed-networks", List, "",
-            "Internal networks (10.0.0.0/8,fd00::/8) in which the server may call users' webhooks. Loopback is allowed too if both --bind-address and the external URL are loopback"),
+            "Internal networks in which the server may call users' webhooks, such as \
+             10.0.0.0/8,fd00::/8. Loopback is also allowed if both --bind-address and the \
+             external URL are loopback"),
         ("max-workspace-mib", Value, "1024",
-            "How much the objects of a workspace may take, in MiB of JSON"),
-        ("max-total-mib", Value, "half of the memory",
-            "How much the objects of all workspaces may take, in MiB of JSON"),
+            "The maximum total size of the objects in one workspace, in MiB of JSON"),
+        ("max-total-mib", Value, "half of the available memory",
+            "The maximum total size of the objects in all workspaces, in MiB of JSON"),
         ("enable-priority-and-fairness", Bool, "true",
-            "Queue and pace requests by flow: one user in one workspace"),
+            "Queue and pace requests by flow. A flow is one user in one workspace"),
         ("max-requests-inflight", Value, "600",
-            "The server's seats. A request in progress takes 1 to 4"),
+            "The server's concurrency limit, in seats. A request in progress takes 1 to 4 seats"),
         ("fairness-admin-seats", Value, "20", "Additional seats for administrators"),
-        ("fairness-flow-seats", Value, "100", "The seats of one flow; a user has twice as many"),
+        ("fairness-flow-seats", Value, "100", "The maximum number of seats per flow. The limit per user is twice this"),
         ("fairness-flow-queue", Value, "1000",
-            "How many requests of one flow may wait; a user has twice as many"),
-        ("fairness-queue-wait", Value, "10s", "How long a request waits before it gets 429"),
+            "The maximum number of queued requests per flow. The limit per user is twice this"),
+        ("fairness-queue-wait", Value, "10s", "How long a request may be queued before it is rejected with 429"),
         ("fairness-flow-cpu-percent", Value, "10",
-            "The share of all cores that one flow gets while quiet flows are active; a user gets twice as much"),
+            "The percentage of total CPU that one flow may use while lighter flows are active. \
+             The limit per user is twice this"),
     ]},
     Group { title: "Audit", is_common: true, flags: &[
-        ("audit-policy-file", Value, "", "The audit policy: which requests are recorded"),
-        ("audit-log-path", Value, "", "The audit log; '-' is standard output"),
+        ("audit-policy-file", Value, "", "The audit policy file, which defines the requests to record"),
+        ("audit-log-path", Value, "", "The path of the audit log, or '-' for standard output"),
         ("audit-webhook-config-file", Value, "",
             "A kubeconfig for the webhook that receives audit events"),
-        ("audit-log-mode", Value, "blocking", "batch, blocking or blocking-strict"),
-        ("audit-webhook-mode", Value, "batch", "batch, blocking or blocking-strict"),
-        ("audit-log-maxsize", Value, "100", "Rotate the log at this size in MiB; 0: never"),
-        ("audit-log-maxage", Value, "366", "Days to keep rotated logs; 0: forever"),
-        ("audit-log-maxbackup", Value, "100", "How many rotated logs to keep; 0: all"),
+        ("audit-log-mode", Value, "blocking", "How events are written to the log: batch, blocking or blocking-strict"),
+        ("audit-webhook-mode", Value, "batch", "How events are sent to the webhook: batch, blocking or blocking-strict"),
+        ("audit-log-maxsize", Value, "100", "The size in MiB at which the log is rotated. 0 disables rotation"),
+        ("audit-log-maxage", Value, "366", "The number of days to keep rotated logs. 0 keeps them forever"),
+        ("audit-log-maxbackup", Value, "100", "The number of rotated logs to keep. 0 keeps all of them"),
     ]},
     Group { title: "Logs, traces and profiles", is_common: true, flags: &[
-        ("logging-format", Value, "text", "text or json"),
+        ("logging-format", Value, "text", "The log format: text or json"),
         ("v", Value, "2",
-            "Log verbosity: 0 warnings, 2 also failed and slow requests, 3 every request, 4 debugging, 6 every reconcile"),
+            "The log verbosity: 0 logs warnings, 2 adds failed and slow requests, 3 all \
+             requests, 4 debug messages, 6 every reconcile"),
         ("tracing-config-file", Value, "",
-            "A TracingConfiguration: where spans are exported with OTLP"),
+            "A TracingConfiguration file for exporting spans with OTLP"),
         ("profiling", Bool, "false", "Serve CPU and heap profiles under /debug/pprof"),
     ]},
     Group { title: "Shutdown", is_common: true, flags: &[
-        ("shutdown-delay-duration", Value, "0s", "How long to serve on after SIGTERM, not ready"),
+        ("shutdown-delay-duration", Value, "0s", "How long to keep serving after SIGTERM while reporting not ready"),
         ("shutdown-send-retry-after", Bool, "false",
-            "After the delay, answer new requests with 429 until those in flight are done"),
+            "After the shutdown delay, reject new requests with 429 until in-flight requests \
+             have finished"),
         ("shutdown-watch-termination-grace-period", Value, "0s",
-            "After the delay, over how long watches may end one after another; 0s: a second"),
+            "The period after the shutdown delay over which watches are gradually closed. 0s \
+             means one second"),
         ("shutdown-idle-connections", Value, "0s",
-            "After the delay, how long an idle HTTP/1 connection is left to its client to close. Not a flag of kcp"),
+            "How long to wait after the shutdown delay for clients to close idle HTTP/1 \
+             connections. Not a kcp flag"),
     ]},
     Group { title: "Audit log details", is_common: false, flags: &[
-        ("audit-log-format", Value, "json", "json or legacy"),
+        ("audit-log-format", Value, "json", "The audit log format: json or legacy"),
         ("audit-log-compress", Bool, "false", "Compress rotated logs with gzip"),
-        ("audit-log-batch-buffer-size", Value, "10000", "How many events may wait"),
-        ("audit-log-batch-max-size", Value, "1", "The most events in a batch"),
-        ("audit-log-batch-max-wait", Value, "0s", "How long a batch may take to fill"),
+        ("audit-log-batch-buffer-size", Value, "10000", "The maximum number of buffered events"),
+        ("audit-log-batch-max-size", Value, "1", "The maximum number of events per batch"),
+        ("audit-log-batch-max-wait", Value, "0s", "How long to wait for a batch to fill"),
         ("audit-log-batch-throttle-enable", Bool, "false", "Limit the rate of batches"),
-        ("audit-log-batch-throttle-qps", Value, "10", "Batches per second"),
-        ("audit-log-batch-throttle-burst", Value, "15", "Batches in a burst"),
+        ("audit-log-batch-throttle-qps", Value, "10", "The maximum average number of batches per second"),
+        ("audit-log-batch-throttle-burst", Value, "15", "The maximum number of batches in a burst"),
         ("audit-log-truncate-enabled", Bool, "false", "Limit the size of events"),
-        ("audit-log-truncate-max-event-size", Value, "102400", "Larger events lose their objects"),
-        ("audit-log-truncate-max-batch-size", Value, "10485760", "Larger batches are split"),
-        ("audit-log-version", Value, "audit.k8s.io/v1", "The version of events"),
+        ("audit-log-truncate-max-event-size", Value, "102400", "The maximum event size in bytes. Request and response objects are removed from \
+             larger events"),
+        ("audit-log-truncate-max-batch-size", Value, "10485760", "The maximum batch size in bytes. Larger batches are split"),
+        ("audit-log-version", Value, "audit.k8s.io/v1", "The API version of the events"),
     ]},
     Group { title: "Audit webhook details", is_common: false, flags: &[
         ("audit-webhook-initial-backoff", Value, "10s", "The delay before the first retry"),
-        ("audit-webhook-batch-initial-backoff", Value, "10s", "The old name of the flag above"),
-        ("audit-webhook-batch-buffer-size", Value, "10000", "How many events may wait"),
-        ("audit-webhook-batch-max-size", Value, "400", "The most events in a batch"),
-        ("audit-webhook-batch-max-wait", Value, "30s", "How long a batch may take to fill"),
+        ("audit-webhook-batch-initial-backoff", Value, "10s", "Deprecated alias for --audit-webhook-initial-backoff"),
+        ("audit-webhook-batch-buffer-size", Value, "10000", "The maximum number of buffered events"),
+        ("audit-webhook-batch-max-size", Value, "400", "The maximum number of events per batch"),
+        ("audit-webhook-batch-max-wait", Value, "30s", "How long to wait for a batch to fill"),
         ("audit-webhook-batch-throttle-enable", Bool, "true", "Limit the rate of batches"),
-        ("audit-webhook-batch-throttle-qps", Value, "10", "Batches per second"),
-        ("audit-webhook-batch-throttle-burst", Value, "15", "Batches in a burst"),
+        ("audit-webhook-batch-throttle-qps", Value, "10", "The maximum average number of batches per second"),
+        ("audit-webhook-batch-throttle-burst", Value, "15", "The maximum number of batches in a burst"),
         ("audit-webhook-truncate-enabled", Bool, "false", "Limit the size of events"),
         ("audit-webhook-truncate-max-event-size", Value, "102400",
-            "Larger events lose their objects"),
-        ("audit-webhook-truncate-max-batch-size", Value, "10485760", "Larger batches are split"),
-        ("audit-webhook-version", Value, "audit.k8s.io/v1", "The version of events"),
+            "The maximum event size in bytes. Request and response objects are removed from \
+             larger events"),
+        ("audit-webhook-truncate-max-batch-size", Value, "10485760", "The maximum batch size in bytes. Larger batches are split"),
+        ("audit-webhook-version", Value, "audit.k8s.io/v1", "The API version of the events"),
     ]},
     Group { title: "Leader election details", is_common: false, flags: &[
         ("leader-election-namespace", Value, "kube-system",
             "The namespace of the election's Lease, in system:admin"),
         ("leader-election-name", Value, "kcp-controllers", "The name of the election's Lease"),
         ("leader-election-lease-duration", Value, "8s",
-            "How long the others wait for a leader that does not renew; whole seconds"),
+            "How long other servers wait before taking over a Lease that is not renewed. Must \
+             be a whole number of seconds"),
         ("leader-election-renew-deadline", Value, "5s",
-            "A leader that has not renewed for this long steps down"),
+            "How long the leader may fail to renew the Lease before it steps down"),
         ("leader-election-retry-period", Value, "2s",
-            "How often a leader renews, and one that failed tries again"),
+            "The interval between attempts to acquire or renew the Lease"),
     ]},
     Group { title: "Other", is_common: false, flags: &[
-        ("shard-name", Value, "root", "The name of this shard; only 'root' is served yet"),
-        ("tls-cipher-suites", List, "", "TLS 1.2 cipher suites to offer, by Go's names"),
-        ("service-account-signing-key-file", Value, "", "As --service-account-private-key-file"),
+        ("shard-name", Value, "root", "The name of this shard. Only 'root' is currently supported"),
+        ("tls-cipher-suites", List, "", "The TLS 1.2 cipher suites to offer, using Go's names"),
+        ("service-account-signing-key-file", Value, "", "Same as --service-account-private-key-file"),
         ("authentication-admin-token-path", Value, ".admin-token-store",
-            "Where the shard admin token's hash is kept"),
+            "The file that stores the hash of the shard admin token"),
         ("home-workspaces-home-creator-groups", List, "system:authenticated",
             "Groups that may create home workspaces"),
         ("enable-home-workspaces", Bool, "true",
-            "Accepted for its RBAC content; home workspaces themselves come later"),
+            "Accepted for compatibility. The RBAC objects for home workspaces are created, but \
+             home workspaces are not implemented yet"),
         ("http2-max-streams-per-connection", Value, "250",
-            "Concurrent streams of an HTTP/2 connection"),
+            "The maximum number of concurrent streams per HTTP/2 connection"),
         ("disable-http2-serving", Bool, "false", "Serve HTTP/1.1 only"),
         ("goaway-chance", Value, "0",
-            "The part of HTTP/2 requests, at most 0.02, whose clients are asked to connect anew"),
+            "The fraction of HTTP/2 requests that trigger a GOAWAY, which makes the client \
+             reconnect. At most 0.02"),
     ]},
 ];
 
-const PLAIN: &[(Class, Kind, &[&str])] = &[
+const IGNORED_OR_UNSUPPORTED: &[(Support, FlagKind, &[&str])] = &[
     (
-        NoMeaning,
+        Ignored,
         Value,
         &[
             "embedded-etcd-directory",
@@ -275,7 +297,7 @@ const PLAIN: &[(Class, Kind, &[&str])] = &[
         ],
     ),
     (
-        NoMeaning,
+        Ignored,
         List,
         &[
             "embedded-etcd-listen-metrics-urls",
@@ -287,7 +309,7 @@ const PLAIN: &[(Class, Kind, &[&str])] = &[
         ],
     ),
     (
-        NoMeaning,
+        Ignored,
         Bool,
         &[
             "embedded-etcd-force-new-cluster",
@@ -301,7 +323,7 @@ const PLAIN: &[(Class, Kind, &[&str])] = &[
         ],
     ),
     (
-        Refused,
+        Unsupported,
         Value,
         &[
             "profiler-address",
@@ -346,7 +368,7 @@ const PLAIN: &[(Class, Kind, &[&str])] = &[
         ],
     ),
     (
-        Refused,
+        Unsupported,
         List,
         &[
             "authorization-order",
@@ -363,7 +385,7 @@ const PLAIN: &[(Class, Kind, &[&str])] = &[
         ],
     ),
     (
-        Refused,
+        Unsupported,
         Bool,
         &["enable-bootstrap-token-auth", "encryption-provider-config-automatic-reload"],
     ),

@@ -1,4 +1,4 @@
-//! `ferroplane front status` and `flip`: what a person asks of a front that runs.
+//! `ferroplane front status` and `flip`: operator commands for a running front.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -7,39 +7,42 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail};
 use clap::{Arg, ArgMatches, Command, value_parser};
-use fp_front::control::{Client, Status};
+use fp_front::control::{Client, FrontStatus};
 use fp_front::{SlotName, limits};
 
 pub fn commands() -> [Command; 2] {
-    let folder = || {
+    let dir = || {
         Arg::new("state-directory")
             .long("state-directory")
-            .value_name("FOLDER")
+            .value_name("DIR")
             .required(true)
             .value_parser(value_parser!(PathBuf))
-            .help("The front's folder")
+            .help("The front's state directory")
     };
-    let slot = Arg::new("slot").value_name("SLOT").required(true).help("The slot");
-    let slot = slot.value_parser(|given: &str| given.parse::<SlotName>());
+    let slot = Arg::new("slot").value_name("SLOT").required(true).help("The slot to make live");
+    let slot = slot.value_parser(|args: &str| args.parse::<SlotName>());
     [
-        Command::new("status").about("Shows the slots and which of them is live").arg(folder()),
-        Command::new("flip").about("Sends new connections to a slot").arg(folder()).arg(slot),
+        Command::new("status").about("Shows the slots and which of them is live").arg(dir()),
+        Command::new("flip").about("Sends new connections to a slot").arg(dir()).arg(slot),
     ]
 }
 
-/// Runs the command `name` and prints the state after it.
-pub fn run(name: &str, given: &ArgMatches) -> Result<()> {
+/// Runs the subcommand `name` and prints the resulting status.
+pub fn run(name: &str, args: &ArgMatches) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .context("start threads")?;
-    let folder = given.get_one::<PathBuf>("state-directory").context("no folder")?;
-    let front = Client::new(folder);
+    let dir =
+        args.get_one::<PathBuf>("state-directory").context("--state-directory is required")?;
+    let front = Client::new(dir);
     let status = match name {
         "flip" => {
-            let slot = given.get_one::<SlotName>("slot").context("no slot")?;
-            let known = runtime.block_on(front.status())?.slots.remove(slot);
-            if let Some(address) = known.map(|slot| slot.address).filter(|at| !accepts(at)) {
+            let slot = args.get_one::<SlotName>("slot").context("a slot is required")?;
+            let registered = runtime.block_on(front.status())?.slots.remove(slot);
+            if let Some(address) =
+                registered.map(|slot| slot.address).filter(|at| !accepts_connections(at))
+            {
                 bail!(
                     "slot {slot} does not accept connections at {address}; `ferroplane roll` starts a new slot"
                 );
@@ -48,14 +51,16 @@ pub fn run(name: &str, given: &ArgMatches) -> Result<()> {
         }
         _ => runtime.block_on(front.status())?,
     };
-    std::io::stdout().write_all(table(&status, accepts).as_bytes()).context("print the status")
+    std::io::stdout()
+        .write_all(format_status(&status, accepts_connections).as_bytes())
+        .context("print the status")
 }
 
-fn accepts(address: &SocketAddr) -> bool {
+fn accepts_connections(address: &SocketAddr) -> bool {
     TcpStream::connect_timeout(address, limits::FAIL_OVER_TIMEOUT).is_ok()
 }
 
-fn table(status: &Status, accepts: fn(&SocketAddr) -> bool) -> String {
+fn format_status(status: &FrontStatus, accepts_connections: fn(&SocketAddr) -> bool) -> String {
     let connections = &status.connections;
     let (open, limit) = (connections.open, connections.limit);
     let mut out = format!("{}: {open} of {limit} connections", status.listen);
@@ -63,7 +68,7 @@ fn table(status: &Status, accepts: fn(&SocketAddr) -> bool) -> String {
         let _ = write!(out, ", {} refused", connections.refused);
     }
     if !status.fail_over {
-        out.push_str("; does not switch to the standby by itself (--fail-over)");
+        out.push_str("; does not switch to the standby automatically (--fail-over)");
     }
     out.push('\n');
     if status.slots.is_empty() {
@@ -75,7 +80,7 @@ fn table(status: &Status, accepts: fn(&SocketAddr) -> bool) -> String {
             (_, Some(standby)) if standby == name => "standby",
             _ => "-",
         };
-        let state = match accepts(&slot.address) {
+        let state = match accepts_connections(&slot.address) {
             _ if slot.draining && slot.open > 0 => "draining",
             true => "up",
             false => "down",
@@ -94,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_live_slot_can_be_seen() {
+    fn status_shows_slot_roles_and_states() {
         let slot = |port: u16, open: u32, draining: bool| {
             serde_json::json!({
                 "address": format!("127.0.0.1:{port}"), "kind": "ferroplane", "binary": "/bin/x",
@@ -111,13 +116,13 @@ mod tests {
             },
             "slots": {"a": slot(1, 2, true), "b": slot(2, 10, false), "c": slot(3, 0, false)},
         });
-        let status: Status = serde_json::from_value(status).expect("a status");
+        let status: FrontStatus = serde_json::from_value(status).expect("a status");
         expect![[r#"
-            127.0.0.1:6443: 12 of 8000 connections; does not switch to the standby by itself (--fail-over)
+            127.0.0.1:6443: 12 of 8000 connections; does not switch to the standby automatically (--fail-over)
             a -        draining  127.0.0.1:1                2 open  /bin/x
             b live     up        127.0.0.1:2               10 open  /bin/x
             c standby  down      127.0.0.1:3                0 open  /bin/x
         "#]]
-        .assert_eq(&table(&status, |address| address.port() == 2));
+        .assert_eq(&format_status(&status, |address| address.port() == 2));
     }
 }

@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, Command};
 
-use super::flags::Class::{Acts, NoMeaning, Refused};
+use super::flags::Support::{Ignored, Supported, Unsupported};
 use super::flags::{FLAGS, Flag};
 use super::tools;
 
@@ -19,21 +19,24 @@ pub fn command() -> Command {
         }
     });
     Command::new("store")
-        .about("Serves a store to clients of etcd, in kine's place; or backs it up, checks it, moves it")
+        .about(
+            "Serves a store to etcd clients as a replacement for kine, or backs it up, \
+             verifies it or migrates it",
+        )
         .args(args)
         .subcommands(tools::commands())
         .args_conflicts_with_subcommands(true)
 }
 
 fn help(flag: &Flag) -> String {
-    let text = match flag.class {
-        Acts("", help) => help.to_owned(),
-        Acts(default, help) => format!("{help} [default: {default}]"),
-        NoMeaning(why) => format!("accepted for kine's sake, without effect: {why}"),
-        Refused(why) => format!("refused: {why}"),
+    let text = match flag.support {
+        Supported("", help) => help.to_owned(),
+        Supported(default, help) => format!("{help} [default: {default}]"),
+        Ignored(reason) => format!("Accepted for compatibility with kine, but ignored: {reason}"),
+        Unsupported(reason) => format!("Not supported: {reason}"),
     };
-    match flag.variable {
+    match flag.env_var {
         "" => text,
-        variable => format!("{text} [{variable}]"),
+        env_var => format!("{text} [{env_var}]"),
     }
 }

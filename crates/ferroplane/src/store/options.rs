@@ -1,4 +1,4 @@
-//! What `store` was asked for, checked.
+//! The validated options of `store`.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
@@ -6,12 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use fp_store_etcd::Servers;
-use fp_store_sql::{Dsn, shown_dsn};
+use fp_store_sql::{Dsn, redact_dsn};
 
-use super::flags::Given;
+use super::flags::Args;
 use crate::flags::Error;
 
-/// kine's file when none is named.
+/// kine's default database file.
 const DEFAULT_FILE: &str = "./db/state.db";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,11 +22,12 @@ pub enum Listen {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Backend {
-    /// Nothing is kept.
+    /// A non-persistent store.
     Memory,
     Sqlite(PathBuf),
     Postgres(Box<Dsn>),
-    /// For the operator's commands that read; it is not served to clients, who can use it itself.
+    /// Only used by the operator commands. It is never served, because clients can connect to etcd
+    /// directly.
     Etcd(Box<Servers>),
 }
 
@@ -44,10 +45,10 @@ impl fmt::Display for Backend {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricsListen {
     Off,
-    /// `given`: somebody wants this very address.
+    /// `is_explicit` is true if the address was configured rather than defaulted.
     On {
         addr: SocketAddr,
-        given: bool,
+        is_explicit: bool,
     },
 }
 
@@ -75,28 +76,28 @@ pub struct Options {
 }
 
 impl Options {
-    /// The options, and warnings about flags that do nothing here.
-    pub fn from_flags(given: &Given<'_>) -> Result<(Self, Vec<String>), Error> {
-        let backend = backend(given, &given.text("endpoint"))?;
+    /// Validates the flags. Returns the options and warnings about ignored flags.
+    pub fn from_flags(flags: &Args<'_>) -> Result<(Self, Vec<String>), Error> {
+        let backend = backend(flags, &flags.text("endpoint"))?;
         if let Backend::Etcd(servers) = &backend {
-            let why = "is an etcd: its clients can use it itself";
-            return Err(Error::value("endpoint", servers.to_string(), why));
+            let message = "is an etcd endpoint; clients can connect to it directly";
+            return Err(Error::value("endpoint", servers.to_string(), message));
         }
-        let warnings = given.check_classes()?;
-        let (listen, wants_tls) = listen(&given.text("listen-address"))?;
-        let tls = tls(given)?;
-        if wants_tls && tls.is_none() {
-            let why = "needs --server-cert-file and --server-key-file";
-            return Err(Error::value("listen-address", given.text("listen-address"), why));
+        let warnings = flags.check_supported()?;
+        let (listen, requires_tls) = listen(&flags.text("listen-address"))?;
+        let tls = tls(flags)?;
+        if requires_tls && tls.is_none() {
+            let message = "needs --server-cert-file and --server-key-file";
+            return Err(Error::value("listen-address", flags.text("listen-address"), message));
         }
-        let interval = given.duration("compact-interval")?;
-        let progress_interval = given.duration("watch-progress-notify-interval")?;
+        let interval = flags.duration("compact-interval")?;
+        let progress_interval = flags.duration("watch-progress-notify-interval")?;
         if progress_interval.is_zero() {
-            let (flag, why) = ("watch-progress-notify-interval", "is not longer than nothing");
-            return Err(Error::value(flag, given.text(flag), why));
+            let (flag, message) = ("watch-progress-notify-interval", "must be positive");
+            return Err(Error::value(flag, flags.text(flag), message));
         }
-        let retain = given.text("compact-min-retain");
-        let cache = given.text("cache-mib");
+        let retain = flags.text("compact-min-retain");
+        let cache = flags.text("cache-mib");
         let cache_mib: u32 = cache
             .parse()
             .map_err(|_| Error::value("cache-mib", cache, "is not a number in range"))?;
@@ -104,41 +105,43 @@ impl Options {
             listen,
             backend,
             tls,
-            metrics: metrics(given)?,
-            metrics_ignore_tls: given.bool("metrics-ignore-tls-config")?,
+            metrics: metrics(flags)?,
+            metrics_ignore_tls: flags.bool("metrics-ignore-tls-config")?,
             progress_interval,
-            version: version(given.text("emulated-etcd-version"))?,
+            version: version(flags.text("emulated-etcd-version"))?,
             compact_interval: (!interval.is_zero()).then_some(interval),
             compact_min_retain: retain.parse().map_err(|_| {
                 Error::value("compact-min-retain", retain, "is not a number in range")
             })?,
             cache_bytes: cache_mib as usize * (1 << 20),
-            json_logs: match given.text("log-format").as_str() {
+            json_logs: match flags.text("log-format").as_str() {
                 "plain" => false,
                 "json" => true,
                 other => return Err(Error::value("log-format", other, "is not plain or json")),
             },
-            debug: given.bool("debug")?,
+            debug: flags.bool("debug")?,
         };
         Ok((options, warnings))
     }
 }
 
-/// Where to listen, and whether the text says TLS.
+/// Parses a listen address. Also returns whether its scheme requires TLS.
 fn listen(text: &str) -> Result<(Listen, bool), Error> {
     let (scheme, rest) = text.split_once("://").unwrap_or(("tcp", text));
     match scheme {
         "unix" if rest.is_empty() => {
-            Err(Error::value("listen-address", text, "names no file; write unix://<path>"))
+            Err(Error::value("listen-address", text, "has no path; use unix://<path>"))
         }
         "unix" => Ok((Listen::Unix(rest.into()), false)),
         "tcp" | "http" | "https" => {
             let addr = address("listen-address", rest.trim_end_matches('/'))?;
             Ok((Listen::Tcp(addr), scheme == "https"))
         }
-        _ => {
-            Err(Error::value("listen-address", text, "is not host:port, http, https, tcp or unix"))
-        }
+        _ => Err(Error::value(
+            "listen-address",
+            text,
+            "must be host:port or an http, https, tcp or unix URL",
+        )),
     }
 }
 
@@ -150,11 +153,12 @@ fn address(flag: &'static str, text: &str) -> Result<SocketAddr, Error> {
     found.ok_or_else(|| Error::value(flag, text, "is not an address of the form host:port"))
 }
 
-/// As kine uses them: TLS to the database.
+/// The flags that configure TLS to the database, as in kine.
 const DATABASE_FLAGS: [&str; 3] = ["ca-file", "cert-file", "key-file"];
 
-fn etcd(given: &Given<'_>, text: &str) -> Result<Backend, Error> {
-    let [ca, certificate, key] = DATABASE_FLAGS.map(|flag| given.set(flag).map(PathBuf::from));
+fn etcd(flags: &Args<'_>, text: &str) -> Result<Backend, Error> {
+    let [ca, certificate, key] =
+        DATABASE_FLAGS.map(|flag| flags.non_empty(flag).map(PathBuf::from));
     let urls: Vec<_> = text.split(',').collect();
     let tls = fp_store_etcd::TlsFiles { ca, certificate, key };
     match Servers::parse(&urls, tls) {
@@ -163,55 +167,57 @@ fn etcd(given: &Given<'_>, text: &str) -> Result<Backend, Error> {
     }
 }
 
-fn postgres(given: &Given<'_>, text: &str) -> Result<Backend, Error> {
-    let [ca, certificate, key] = DATABASE_FLAGS.map(|flag| given.set(flag).map(PathBuf::from));
+fn postgres(flags: &Args<'_>, text: &str) -> Result<Backend, Error> {
+    let [ca, certificate, key] =
+        DATABASE_FLAGS.map(|flag| flags.non_empty(flag).map(PathBuf::from));
     let tls = fp_store_sql::TlsFiles { ca, certificate, key };
     let password = std::env::var("PGPASSWORD").ok();
     match Dsn::parse(text, tls, password.as_deref()) {
         Ok(dsn) => Ok(Backend::Postgres(dsn.into())),
-        Err(e) => Err(Error::value("endpoint", shown_dsn(text), e.what())),
+        Err(e) => Err(Error::value("endpoint", redact_dsn(text), e.reason())),
     }
 }
 
-pub fn backend(given: &Given<'_>, text: &str) -> Result<Backend, Error> {
+pub fn backend(flags: &Args<'_>, text: &str) -> Result<Backend, Error> {
     let (scheme, rest) = text.split_once("://").unwrap_or((text, ""));
     if matches!(scheme, "postgres" | "postgresql") {
-        return postgres(given, text);
+        return postgres(flags, text);
     }
     if matches!(scheme, "http" | "https" | "unix") {
-        return etcd(given, text);
+        return etcd(flags, text);
     }
-    if let Some((flag, file)) = DATABASE_FLAGS.iter().find_map(|f| Some((*f, given.set(f)?))) {
-        return Err(Error::value(flag, file, "is for a store at postgres:// or https://"));
+    if let Some((flag, file)) = DATABASE_FLAGS.iter().find_map(|f| Some((*f, flags.non_empty(f)?)))
+    {
+        return Err(Error::value(flag, file, "only applies to a postgres:// or https:// store"));
     }
-    let refused = |why: &str| Err(Error::value("endpoint", text, why));
+    let invalid = |message: &str| Err(Error::value("endpoint", text, message));
     match scheme {
         "sqlite" => {
             let path = rest.split('?').next().unwrap_or_default();
             let path = if path.is_empty() { DEFAULT_FILE } else { path };
             if path == ":memory:" {
-                return refused("write memory:// for a store that keeps nothing");
+                return invalid("use memory:// for a non-persistent store");
             }
             Ok(Backend::Sqlite(path.into()))
         }
         "memory" => Ok(Backend::Memory),
         "mysql" | "nats" | "jetstream" | "t4" => {
-            refused("this kind of store is not supported; use sqlite://<file> or postgres://...")
+            invalid("this kind of store is not supported; use sqlite://<file> or postgres://...")
         }
-        _ => refused("is no store; use sqlite://<file>, postgres://... or memory://"),
+        _ => invalid("is not a valid store; use sqlite://<file>, postgres://... or memory://"),
     }
 }
 
-fn tls(given: &Given<'_>) -> Result<Option<TlsFiles>, Error> {
-    let path = |name| given.set(name).map(PathBuf::from);
+fn tls(flags: &Args<'_>) -> Result<Option<TlsFiles>, Error> {
+    let path = |name| flags.non_empty(name).map(PathBuf::from);
     let trusted_ca = path("trusted-ca-file");
     match (path("server-cert-file"), path("server-key-file")) {
         (Some(cert), Some(key)) => Ok(Some(TlsFiles { cert, key, trusted_ca })),
         (None, None) => match trusted_ca {
             None => Ok(None),
             Some(ca) => {
-                let why = "needs --server-cert-file and --server-key-file";
-                Err(Error::value("trusted-ca-file", ca.display().to_string(), why))
+                let message = "needs --server-cert-file and --server-key-file";
+                Err(Error::value("trusted-ca-file", ca.display().to_string(), message))
             }
         },
         (Some(cert), None) => {
@@ -225,17 +231,19 @@ fn tls(given: &Given<'_>) -> Result<Option<TlsFiles>, Error> {
     }
 }
 
-fn metrics(given: &Given<'_>) -> Result<MetricsListen, Error> {
+fn metrics(flags: &Args<'_>) -> Result<MetricsListen, Error> {
     let flag = "metrics-bind-address";
-    match given.text(flag).as_str() {
+    match flags.text(flag).as_str() {
         "0" => Ok(MetricsListen::Off),
-        text => {
-            Ok(MetricsListen::On { addr: address(flag, text)?, given: given.set(flag).is_some() })
-        }
+        text => Ok(MetricsListen::On {
+            addr: address(flag, text)?,
+            is_explicit: flags.non_empty(flag).is_some(),
+        }),
     }
 }
 
-/// Kubernetes parses it, and asks for progress only where it is new enough.
+/// Validates the emulated version. Kubernetes parses it, and only requests progress notifications
+/// if it is recent enough.
 fn version(text: String) -> Result<String, Error> {
     let is_number = |part: &str| part.parse::<u32>().is_ok();
     match text.split('.').collect::<Vec<_>>()[..] {
@@ -253,12 +261,12 @@ mod tests {
 
     fn check(args: &[&str], variables: &[(&str, &str)], want: Expect) {
         let args = std::iter::once(&"store").chain(args);
-        let matches = command().try_get_matches_from(args).expect("flags of the table");
-        let variable = |name: &str| {
+        let matches = command().try_get_matches_from(args).expect("valid flags");
+        let env_var = |name: &str| {
             variables.iter().find(|(v, _)| *v == name).map(|(_, value)| (*value).to_owned())
         };
-        let given = Given { matches: &matches, variable: &variable };
-        let shown = match Options::from_flags(&given) {
+        let flags = Args { matches: &matches, env_var: &env_var };
+        let actual = match Options::from_flags(&flags) {
             Err(error) => error.to_string(),
             Ok((o, warnings)) => {
                 let tls = o.tls.map(|tls| tls.cert.display().to_string());
@@ -267,16 +275,16 @@ mod tests {
                 format!("{listen:?} {} {tls:?} {metrics:?} {interval:?} {warnings:?}", o.backend)
             }
         };
-        want.assert_eq(&shown);
+        want.assert_eq(&actual);
     }
 
     #[test]
-    fn forms() {
+    fn parses_flags_and_env_vars() {
         check(
             &[],
             &[],
             expect![
-                "Tcp(0.0.0.0:2379) sqlite://./db/state.db None On { addr: 0.0.0.0:8080, given: false } None []"
+                "Tcp(0.0.0.0:2379) sqlite://./db/state.db None On { addr: 0.0.0.0:8080, is_explicit: false } None []"
             ],
         );
         check(
@@ -288,77 +296,80 @@ mod tests {
             &["--listen-address", "http://127.0.0.1:1", "--endpoint=sqlite:///a/b.db?_journal=WAL"],
             &[("KINE_LISTEN_ADDRESS", "127.0.0.1:2"), ("KINE_METRICS_BIND_ADDRESS", "127.0.0.1:3")],
             expect![
-                "Tcp(127.0.0.1:1) sqlite:///a/b.db None On { addr: 127.0.0.1:3, given: true } None []"
+                "Tcp(127.0.0.1:1) sqlite:///a/b.db None On { addr: 127.0.0.1:3, is_explicit: true } None []"
             ],
         );
         check(
             &["--server-cert-file=c", "--server-key-file=k", "--compact-interval=5m"],
             &[("KINE_ENDPOINT", "memory://"), ("KINE_POLL_BATCH_SIZE", "7")],
             expect![[
-                r#"Tcp(0.0.0.0:2379) memory:// Some("c") On { addr: 0.0.0.0:8080, given: false } Some(300s) ["--poll-batch-size has no effect here: nothing is polled: commits are told to watchers"]"#
+                r#"Tcp(0.0.0.0:2379) memory:// Some("c") On { addr: 0.0.0.0:8080, is_explicit: false } Some(300s) ["--poll-batch-size has no effect here: commits are pushed to watchers without polling"]"#
             ]],
         );
     }
 
     #[test]
-    fn refusals() {
-        let refused = |args: &[&str], want| check(args, &[], want);
-        refused(
+    fn rejects_invalid_flags() {
+        let assert_rejected = |args: &[&str], want| check(args, &[], want);
+        assert_rejected(
             &["--endpoint=postgres://u:secret@h/d?sslmode=what"],
             expect![
                 "--endpoint=postgres://u@h/d?sslmode=what: sslmode=what is not disable, allow, prefer, require, verify-ca or verify-full"
             ],
         );
-        refused(
+        assert_rejected(
             &["--ca-file=c"],
-            expect!["--ca-file=c: is for a store at postgres:// or https://"],
+            expect!["--ca-file=c: only applies to a postgres:// or https:// store"],
         );
-        refused(
+        assert_rejected(
             &["--endpoint=nats://h"],
             expect![
                 "--endpoint=nats://h: this kind of store is not supported; use sqlite://<file> or postgres://..."
             ],
         );
-        refused(
+        assert_rejected(
             &["--endpoint=http://h:1"],
-            expect!["--endpoint=http://h:1: is an etcd: its clients can use it itself"],
-        );
-        refused(
-            &["--endpoint=what"],
             expect![
-                "--endpoint=what: is no store; use sqlite://<file>, postgres://... or memory://"
+                "--endpoint=http://h:1: is an etcd endpoint; clients can connect to it directly"
             ],
         );
-        refused(
+        assert_rejected(
+            &["--endpoint=what"],
+            expect![
+                "--endpoint=what: is not a valid store; use sqlite://<file>, postgres://... or \
+                 memory://"
+            ],
+        );
+        assert_rejected(
             &["--s3-bucket=b"],
             expect!["--s3-bucket=b: it belongs to kine's t4 driver, which is not supported"],
         );
-        refused(
+        assert_rejected(
             &["--listen-address=https://127.0.0.1:1"],
             expect![
                 "--listen-address=https://127.0.0.1:1: needs --server-cert-file and --server-key-file"
             ],
         );
-        refused(
+        assert_rejected(
             &["--listen-address=127.0.0.1"],
             expect!["--listen-address=127.0.0.1: is not an address of the form host:port"],
         );
-        refused(
+        assert_rejected(
             &["--server-cert-file=c"],
             expect!["--server-cert-file=c: needs --server-key-file"],
         );
-        refused(
+        assert_rejected(
             &["--trusted-ca-file=c"],
             expect!["--trusted-ca-file=c: needs --server-cert-file and --server-key-file"],
         );
-        refused(
+        assert_rejected(
             &["--emulated-etcd-version=3.6"],
             expect!["--emulated-etcd-version=3.6: is not of the form 3.6.11"],
         );
-        refused(&["--log-format=xml"], expect!["--log-format=xml: is not plain or json"]);
-        refused(
+        assert_rejected(&["--log-format=xml"], expect!["--log-format=xml: is not plain or json"]);
+        assert_rejected(
             &["--watch-progress-notify-interval=0"],
-            expect!["--watch-progress-notify-interval=0: is not longer than nothing"],
+            expect!["--watch-progress-notify-interval=0: must be positive"],
         );
         check(
             &[],

@@ -1,7 +1,8 @@
-//! `ferroplane store stats|compact|verify|backup|restore|migrate`: what an operator does to a
+//! `ferroplane store stats|compact|verify|backup|restore|migrate`: maintenance commands for a
 //! store.
 //!
-//! Invariant: a target is complete or as it was; whatever stops a command is told in one line.
+//! Invariants: a destination is either written completely or left unchanged. Any failure is
+//! reported in a single line.
 
 mod copy;
 mod etcd;
@@ -18,27 +19,27 @@ use anyhow::{Context, Result, bail};
 use clap::ArgMatches;
 use fp_base::Revision;
 use fp_store::Store;
-use fp_store_backup::{BackupFile, Header, Reader, Writer};
+use fp_store_backup::{BackupFile, BackupReader, BackupWriter, Header};
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning, Usage};
 use serde_json::{Value, json};
 
 use super::options::Backend;
-use crate::ending::stop_signals;
-use copy::{Snapshot, Target, copy};
-use flags::Asked;
+use crate::shutdown::stop_signals;
+use copy::{Destination, StoreSnapshot, copy};
+use flags::ToolOptions;
 pub use flags::commands;
 use progress::Progress;
 
-/// What an exit code says; 2 is a command line that makes no sense.
-const FAULTS_FOUND: u8 = 3;
-/// How often a compaction is asked how far it is.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Connections and event bytes of a store that is opened only to be compacted.
+/// The exit code if `verify` finds problems. Code 2 means an invalid command line.
+const EXIT_PROBLEMS_FOUND: u8 = 3;
+/// How often to poll the progress of a compaction.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of read connections for a store that is only opened for compaction.
 const N_READERS: usize = 1;
 const RING_BYTES: usize = 64 << 10;
 
-/// What a command says: as text, as JSON, and by its exit code.
+/// The result of a command as text, JSON and an exit code.
 struct Report {
     text: String,
     json: Value,
@@ -46,17 +47,17 @@ struct Report {
 }
 
 impl Report {
-    fn good(text: String, json: Value) -> Self {
+    fn success(text: String, json: Value) -> Self {
         Self { text, json, code: 0 }
     }
 }
 
 /// Runs the command `name`. Returns the exit code.
-pub fn run(name: &str, given: &ArgMatches) -> Result<u8> {
-    let asked = match Asked::from_flags(name, given) {
-        Ok(asked) => asked,
+pub fn run(name: &str, args: &ArgMatches) -> Result<u8> {
+    let options = match ToolOptions::from_flags(name, args) {
+        Ok(options) => options,
         Err(error) => {
-            // As where clap refuses.
+            // Use the same format and exit code as clap's usage errors.
             let _ = writeln!(std::io::stderr(), "error: {error}");
             return Ok(2);
         }
@@ -66,35 +67,36 @@ pub fn run(name: &str, given: &ArgMatches) -> Result<u8> {
     let report = runtime.block_on(async {
         let mut stop = stop_signals()?;
         tokio::select! {
-            report = act(name, &asked) => report,
+            report = execute(name, &options) => report,
             _ = stop.recv() => bail!("stopped"),
         }
     });
     runtime.shutdown_timeout(Duration::from_secs(1));
     let report = report?;
-    let text = if asked.json { format!("{:#}\n", report.json) } else { report.text };
+    let text = if options.json { format!("{:#}\n", report.json) } else { report.text };
     std::io::stdout().lock().write_all(text.as_bytes()).context("print the result")?;
     Ok(report.code)
 }
 
-async fn act(name: &str, asked: &Asked) -> Result<Report> {
-    match (name, &asked.file) {
-        ("stats", _) => stats(asked).await,
-        ("compact", _) => compact(asked).await,
+async fn execute(name: &str, options: &ToolOptions) -> Result<Report> {
+    match (name, &options.file) {
+        ("stats", _) => stats(options).await,
+        ("compact", _) => compact(options).await,
         ("verify", Some(file)) => verify_file(file),
-        ("verify", None) => verify_store(asked).await,
-        ("backup", Some(file)) => backup(asked, file).await,
-        ("restore", Some(file)) => restore(asked, file).await,
-        ("migrate", _) => migrate(asked).await,
+        ("verify", None) => verify_store(options).await,
+        ("backup", Some(file)) => backup(options, file).await,
+        ("restore", Some(file)) => restore(options, file).await,
+        ("migrate", _) => migrate(options).await,
         _ => bail!("{name} needs a file"),
     }
 }
 
-async fn stats(asked: &Asked) -> Result<Report> {
-    let there = Snapshot::open(&asked.backend).await?;
-    let Usage { n_rows, n_keys, live_bytes, prefixes, parts } = there.usage(asked.depth).await?;
-    let (head, compacted) = there.revisions();
-    let (name, top) = (asked.backend.to_string(), &prefixes[..asked.top.min(prefixes.len())]);
+async fn stats(options: &ToolOptions) -> Result<Report> {
+    let snapshot = StoreSnapshot::open(&options.backend).await?;
+    let Usage { n_rows, n_keys, live_bytes, prefixes, parts } =
+        snapshot.usage(options.depth).await?;
+    let (head, compacted) = snapshot.revisions();
+    let (name, top) = (options.backend.to_string(), &prefixes[..options.top.min(prefixes.len())]);
     let mut text = format!(
         "store             {name}\nrevision          {head}\ncompact revision  {compacted}\n\
          keys              {n_keys}\nrows              {n_rows}\nbytes of keys     {live_bytes}\n"
@@ -106,50 +108,50 @@ async fn stats(asked: &Asked) -> Result<Report> {
     }
     let sizes: serde_json::Map<_, _> =
         parts.iter().map(|(part, bytes)| ((*part).to_owned(), json!(bytes))).collect();
-    let one = |p: &fp_store_sql::PrefixUsage| json!({"prefix": p.prefix, "keys": p.n_keys, "bytes": p.bytes});
+    let to_json = |p: &fp_store_sql::PrefixUsage| json!({"prefix": p.prefix, "keys": p.n_keys, "bytes": p.bytes});
     let json = json!({
         "store": name, "revision": head.0, "compactRevision": compacted.0, "keys": n_keys,
         "rows": n_rows, "keyBytes": live_bytes, "sizeBytes": sizes,
-        "prefixes": top.iter().map(one).collect::<Vec<_>>(),
+        "prefixes": top.iter().map(to_json).collect::<Vec<_>>(),
     });
-    Ok(Report::good(text, json))
+    Ok(Report::success(text, json))
 }
 
-async fn compact(asked: &Asked) -> Result<Report> {
-    // A look first: a store that is not there is not made.
-    let (head, before) = Snapshot::open(&asked.backend).await?.revisions();
-    let at = match (asked.revision, asked.keep) {
+async fn compact(options: &ToolOptions) -> Result<Report> {
+    // Open a snapshot first, so that a missing store is not created.
+    let (head, before) = StoreSnapshot::open(&options.backend).await?.revisions();
+    let at = match (options.revision, options.keep) {
         (Some(revision), _) => Revision(revision),
         (None, keep) => Revision(head.0 - keep.unwrap_or(0)),
     };
     if at > head {
         bail!("revision {at} is in the future, newest is {head}");
     }
-    let store = open(&asked.backend).await?;
+    let store = open(&options.backend).await?;
     let total = (at.0 - before.0).max(0).unsigned_abs();
     let mut progress = Progress::new("compact", "revisions", total);
-    let mut look = tokio::time::interval(LOOK_EVERY);
+    let mut poll = tokio::time::interval(POLL_INTERVAL);
     let done = {
         let mut compacting = store.compact(at);
         loop {
             tokio::select! {
                 done = &mut compacting => break done,
-                _ = look.tick() => {
-                    let by_now = store.compacted().await.unwrap_or(before);
-                    progress.at((by_now.0 - before.0).max(0).unsigned_abs());
+                _ = poll.tick() => {
+                    let current = store.compacted().await.unwrap_or(before);
+                    progress.update((current.0 - before.0).max(0).unsigned_abs());
                 }
             }
         }
     };
     store.close().await;
     let compacted = done?;
-    progress.end(total);
+    progress.finish(total);
     let text = format!("compacted to revision {compacted}, from {before}; newest is {head}\n");
     let json = json!({"compactRevision": compacted.0, "before": before.0, "revision": head.0});
-    Ok(Report::good(text, json))
+    Ok(Report::success(text, json))
 }
 
-/// The store itself, for a write.
+/// Opens the store for writing.
 async fn open(backend: &Backend) -> Result<Arc<dyn Store>> {
     let tuning = Tuning {
         n_readers: N_READERS,
@@ -159,132 +161,139 @@ async fn open(backend: &Backend) -> Result<Arc<dyn Store>> {
         compact_keep_revisions: 0,
     };
     Ok(match backend {
-        Backend::Memory => bail!("memory:// keeps nothing"),
+        Backend::Memory => bail!("memory:// is not persistent"),
         Backend::Sqlite(path) => SqliteStore::open(path, tuning)?,
         Backend::Postgres(dsn) => PostgresStore::open((**dsn).clone(), tuning).await?,
         Backend::Etcd(servers) => EtcdStore::open((**servers).clone(), None).await?,
     })
 }
 
-fn verdict(what: &str, n_keys: u64, faults: &[Value], lines: &[String], about: Value) -> Report {
+fn verify_report(
+    what: &str,
+    n_keys: u64,
+    problems: &[Value],
+    lines: &[String],
+    details: Value,
+) -> Report {
     let mut text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-    let good = faults.is_empty();
-    let said = if good { "no fault".into() } else { format!("{} faults", faults.len()) };
-    text.push_str(&format!("{what}: {n_keys} keys, {said}\n"));
-    let mut json = json!({"ok": good, "keys": n_keys, "faults": faults});
-    if let (Some(json), Value::Object(about)) = (json.as_object_mut(), about) {
-        json.extend(about);
+    let is_ok = problems.is_empty();
+    let summary = if is_ok { "no problems".into() } else { format!("{} problems", problems.len()) };
+    text.push_str(&format!("{what}: {n_keys} keys, {summary}\n"));
+    let mut json = json!({"ok": is_ok, "keys": n_keys, "faults": problems});
+    if let (Some(json), Value::Object(details)) = (json.as_object_mut(), details) {
+        json.extend(details);
     }
-    Report { text, json, code: if good { 0 } else { FAULTS_FOUND } }
+    Report { text, json, code: if is_ok { 0 } else { EXIT_PROBLEMS_FOUND } }
 }
 
 fn verify_file(file: &Path) -> Result<Report> {
-    let shown = file.display().to_string();
-    let input = File::open(file).with_context(|| format!("open {shown}"))?;
+    let name = file.display().to_string();
+    let input = File::open(file).with_context(|| format!("open {name}"))?;
     let mut progress = Progress::new("verify", "keys", 0);
-    let found = fp_store_backup::check(BufReader::new(input), &mut |n| progress.at(n));
-    let found = found.with_context(|| format!("read {shown}"))?;
-    progress.end(found.n_keys);
-    let lines: Vec<_> = found.faults.iter().map(ToString::to_string).collect();
-    let faults: Vec<_> = lines.iter().map(|what| json!({"what": what})).collect();
-    let mut about = json!({"file": shown, "bytes": found.n_bytes});
-    if let Some(header) = &found.header {
-        about["revision"] = header.revision.0.into();
-        about["prefix"] = header.prefix.clone().into();
-        about["source"] = header.source.clone().into();
+    let result = fp_store_backup::check(BufReader::new(input), &mut |n| progress.update(n));
+    let result = result.with_context(|| format!("read {name}"))?;
+    progress.finish(result.n_keys);
+    let lines: Vec<_> = result.errors.iter().map(ToString::to_string).collect();
+    let problems: Vec<_> = lines.iter().map(|what| json!({"what": what})).collect();
+    let mut details = json!({"file": name, "bytes": result.n_bytes});
+    if let Some(header) = &result.header {
+        details["revision"] = header.revision.0.into();
+        details["prefix"] = header.prefix.clone().into();
+        details["source"] = header.source.clone().into();
     }
-    Ok(verdict(&shown, found.n_keys, &faults, &lines, about))
+    Ok(verify_report(&name, result.n_keys, &problems, &lines, details))
 }
 
-async fn verify_store(asked: &Asked) -> Result<Report> {
-    let there = Snapshot::open(&asked.backend).await?;
+async fn verify_store(options: &ToolOptions) -> Result<Report> {
+    let snapshot = StoreSnapshot::open(&options.backend).await?;
     let mut progress = Progress::new("verify", "rows", 0);
-    let (faults, n_rows, n_keys) = there.check(&mut |n| progress.at(n)).await?;
-    progress.end(n_rows);
-    let shown = asked.backend.to_string();
-    let lines: Vec<_> = faults.iter().map(ToString::to_string).collect();
-    let one = |f: &fp_store_sql::Fault| json!({"id": f.id, "key": f.key, "what": f.what});
-    let faults: Vec<_> = faults.iter().map(one).collect();
-    let (head, compacted) = there.revisions();
-    let about = json!({
-        "store": shown, "rows": n_rows, "revision": head.0, "compactRevision": compacted.0,
+    let (problems, n_rows, n_keys) = snapshot.check(&mut |n| progress.update(n)).await?;
+    progress.finish(n_rows);
+    let name = options.backend.to_string();
+    let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
+    let to_json =
+        |f: &fp_store_sql::Inconsistency| json!({"id": f.id, "key": f.key, "what": f.message});
+    let problems: Vec<_> = problems.iter().map(to_json).collect();
+    let (head, compacted) = snapshot.revisions();
+    let details = json!({
+        "store": name, "rows": n_rows, "revision": head.0, "compactRevision": compacted.0,
     });
-    Ok(verdict(&shown, n_keys, &faults, &lines, about))
+    Ok(verify_report(&name, n_keys, &problems, &lines, details))
 }
 
-async fn backup(asked: &Asked, file: &Path) -> Result<Report> {
-    let shown = file.display().to_string();
-    let from = Snapshot::open(&asked.backend).await?;
-    let n_keys = from.count(&asked.prefix).await?;
+async fn backup(options: &ToolOptions, file: &Path) -> Result<Report> {
+    let name = file.display().to_string();
+    let from = StoreSnapshot::open(&options.backend).await?;
+    let n_keys = from.count(&options.prefix).await?;
     let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let header = Header {
         source: from.kind().to_owned(),
         revision: from.revisions().0,
         n_keys,
-        prefix: asked.prefix.clone(),
+        prefix: options.prefix.clone(),
         taken_secs: taken.as_secs(),
     };
     let revision = header.revision;
-    let out = BackupFile::create(file).with_context(|| format!("write {shown}"))?;
-    let out = Writer::new(out, header).with_context(|| format!("write {shown}"))?;
+    let out = BackupFile::create(file).with_context(|| format!("write {name}"))?;
+    let out = BackupWriter::new(out, header).with_context(|| format!("write {name}"))?;
     let mut progress = Progress::new("backup", "keys", n_keys);
-    let mut target = Target::File(Box::new(out));
-    copy(&from, &asked.prefix, &mut target, &mut progress)
+    let mut destination = Destination::File(Box::new(out));
+    copy(&from, &options.prefix, &mut destination, &mut progress)
         .await
-        .with_context(|| format!("back up into {shown}"))?;
-    let n_bytes = target.finish(revision).await.with_context(|| format!("write {shown}"))?;
-    progress.end(n_keys);
-    let text = format!("{shown}: {n_keys} keys at revision {revision}, {n_bytes} bytes\n");
+        .with_context(|| format!("back up into {name}"))?;
+    let n_bytes = destination.finish(revision).await.with_context(|| format!("write {name}"))?;
+    progress.finish(n_keys);
+    let text = format!("{name}: {n_keys} keys at revision {revision}, {n_bytes} bytes\n");
     let json = json!({
-        "file": shown, "revision": revision.0, "keys": n_keys, "prefix": asked.prefix, "bytes": n_bytes,
+        "file": name, "revision": revision.0, "keys": n_keys, "prefix": options.prefix, "bytes": n_bytes,
     });
-    Ok(Report::good(text, json))
+    Ok(Report::success(text, json))
 }
 
-async fn restore(asked: &Asked, file: &Path) -> Result<Report> {
-    let shown = file.display().to_string();
-    let input = File::open(file).with_context(|| format!("open {shown}"))?;
-    let mut reader = Reader::open(BufReader::new(input)).with_context(|| shown.clone())?;
+async fn restore(options: &ToolOptions, file: &Path) -> Result<Report> {
+    let name = file.display().to_string();
+    let input = File::open(file).with_context(|| format!("open {name}"))?;
+    let mut reader = BackupReader::open(BufReader::new(input)).with_context(|| name.clone())?;
     let Header { revision, n_keys, .. } = *reader.header();
     let mut progress = Progress::new("restore", "keys", n_keys);
-    let mut target = Target::open(&asked.backend).await?;
+    let mut destination = Destination::open(&options.backend).await?;
     let mut n_done = 0;
-    while let Some(rows) = reader.next_rows().with_context(|| shown.clone())? {
-        target.rows(&rows).await?;
+    while let Some(rows) = reader.next_rows().with_context(|| name.clone())? {
+        destination.write_rows(&rows).await?;
         n_done += rows.len() as u64;
-        progress.at(n_done);
+        progress.update(n_done);
         tokio::task::yield_now().await;
     }
-    target.finish(revision).await?;
-    progress.end(n_keys);
-    let store = asked.backend.to_string();
-    let text = format!("{store}: {n_keys} keys at revision {revision} restored from {shown}\n");
-    let json = json!({"store": store, "file": shown, "revision": revision.0, "keys": n_keys});
-    Ok(Report::good(text, json))
+    destination.finish(revision).await?;
+    progress.finish(n_keys);
+    let store = options.backend.to_string();
+    let text = format!("{store}: {n_keys} keys at revision {revision} restored from {name}\n");
+    let json = json!({"store": store, "file": name, "revision": revision.0, "keys": n_keys});
+    Ok(Report::success(text, json))
 }
 
-async fn migrate(asked: &Asked) -> Result<Report> {
-    let Some(backend) = &asked.to else { bail!("migrate needs --to") };
-    let from = Snapshot::open(&asked.backend).await?;
+async fn migrate(options: &ToolOptions) -> Result<Report> {
+    let Some(backend) = &options.to else { bail!("migrate needs --to") };
+    let from = StoreSnapshot::open(&options.backend).await?;
     let (revision, n_keys) = (from.revisions().0, from.count("").await?);
     let mut progress = Progress::new("migrate", "keys", n_keys);
-    let mut target = Target::open(backend).await?;
-    let n_copied = copy(&from, "", &mut target, &mut progress).await?;
+    let mut destination = Destination::open(backend).await?;
+    let n_copied = copy(&from, "", &mut destination, &mut progress).await?;
     if n_copied != n_keys {
         bail!("{n_copied} keys were copied instead of {n_keys}");
     }
-    let by_now = from.head_now().await?;
-    if by_now != revision {
+    let current = from.current_head().await?;
+    if current != revision {
         bail!(
-            "{} was written meanwhile (revision {revision} at the start, {by_now} now): stop what \
-             writes it; {backend} is empty",
-            asked.backend
+            "{} was modified during the migration (revision {revision} at the start, {current} \
+             now): stop all writers; {backend} is empty",
+            options.backend
         );
     }
-    target.finish(revision).await?;
-    progress.end(n_keys);
-    let (from, to) = (asked.backend.to_string(), backend.to_string());
+    destination.finish(revision).await?;
+    progress.finish(n_keys);
+    let (from, to) = (options.backend.to_string(), backend.to_string());
     let text = format!("{n_keys} keys at revision {revision} migrated from {from} to {to}\n");
     let json = json!({"from": from, "to": to, "revision": revision.0, "keys": n_keys});
-    Ok(Report::good(text, json))
+    Ok(Report::success(text, json))
 }

@@ -1,4 +1,5 @@
-//! What a pass decides to do: data, made by pure `plan` functions and run in one place.
+//! Plans: the writes that a reconcile decides on. Pure `plan` functions build them and [`run`]
+//! executes them.
 
 use std::time::Duration;
 
@@ -7,38 +8,39 @@ use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_runtime::Next;
 
-use crate::world::{self, Target, World};
+use crate::context::{self, CollectionRef, ControllerContext};
 
-/// One write.
+/// A single write.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// An object that exists already is no failure.
-    Create { at: Target, object: Object },
-    /// Replaces the parts of the object that changed; conflicts fail the pass, which is retried.
-    Update { at: Target, object: Object, part: Part },
-    /// Deletes the object, if it is still the one with this uid. Absence is no failure.
-    Delete { at: Target, name: String, uid: String },
+    /// Creates the object. Succeeds if it already exists.
+    Create { target: CollectionRef, object: Object },
+    /// Updates the changed parts of the object. A conflict fails the reconcile, which is then
+    /// retried.
+    Update { target: CollectionRef, object: Object, part: UpdatePart },
+    /// Deletes the object if it still has this UID. Succeeds if it does not exist.
+    Delete { target: CollectionRef, name: String, uid: String },
 }
 
-/// Which part of an object an update is for.
+/// The part of an object that an update writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
+pub enum UpdatePart {
     Main,
     Status,
     Both,
 }
 
-/// The writes of one pass. Stages run one after the other; the writes of a stage at once, so that
-/// they share the store's commit.
+/// The writes of one reconcile. Stages run in order. The writes within a stage run concurrently, so
+/// that they can share a store commit.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     pub stages: Vec<Vec<Action>>,
-    /// When to look again although nothing changes.
+    /// The delay after which to reconcile again, even if nothing changes.
     pub after: Option<Duration>,
 }
 
 impl Plan {
-    /// Nothing to do.
+    /// Returns an empty plan.
     pub fn none() -> Self {
         Self::default()
     }
@@ -47,7 +49,7 @@ impl Plan {
         Self { stages: vec![vec![action]], after: None }
     }
 
-    /// Adds a stage; an empty one is left out.
+    /// Appends a stage, unless it is empty.
     pub fn then(mut self, actions: Vec<Action>) -> Self {
         if !actions.is_empty() {
             self.stages.push(actions);
@@ -61,35 +63,35 @@ impl Plan {
     }
 }
 
-/// The update that turns `old` into `new`, if it changes anything. Status and the rest are told
-/// apart, since they are written through different subresources.
-pub fn update(at: Target, old: &Object, new: Object) -> Option<Action> {
-    let without = |o: &Object| {
+/// Returns the update that turns `old` into `new`, or `None` if they are equal. The status is
+/// compared separately because it is written through its own subresource.
+pub fn update(target: CollectionRef, old: &Object, new: Object) -> Option<Action> {
+    let without_status = |o: &Object| {
         let mut rest = o.clone();
         rest.remove("status");
         rest
     };
     let status = old.get("status") != new.get("status");
-    let main = without(old) != without(&new);
+    let main = without_status(old) != without_status(&new);
     let part = match (main, status) {
         (false, false) => return None,
-        (true, false) => Part::Main,
-        (false, true) => Part::Status,
-        (true, true) => Part::Both,
+        (true, false) => UpdatePart::Main,
+        (false, true) => UpdatePart::Status,
+        (true, true) => UpdatePart::Both,
     };
-    Some(Action::Update { at, object: new, part })
+    Some(Action::Update { target, object: new, part })
 }
 
-/// Runs a plan; the first refusal ends it.
-pub async fn run(world: &World, plan: Plan) -> Result<Next, Status> {
+/// Executes a plan, stopping after the first stage that fails.
+pub async fn run(context: &ControllerContext, plan: Plan) -> Result<Next, Status> {
     for stage in plan.stages {
         if let [_] = stage.as_slice() {
             for action in stage {
-                act(world, action).await?;
+                execute(context, action).await?;
             }
             continue;
         }
-        let all = stage.into_iter().map(|action| act(world, action));
+        let all = stage.into_iter().map(|action| execute(context, action));
         for outcome in futures_util::future::join_all(all).await {
             outcome?;
         }
@@ -97,45 +99,51 @@ pub async fn run(world: &World, plan: Plan) -> Result<Next, Status> {
     Ok(plan.after.map_or(Next::Done, Next::After))
 }
 
-async fn act(world: &World, action: Action) -> Result<(), Status> {
+async fn execute(context: &ControllerContext, action: Action) -> Result<(), Status> {
     match action {
-        Action::Create { at, object } => match world.create(&at, object).await {
-            Err(refused) if refused.code == 409 => Ok(()),
+        Action::Create { target: at, object } => match context.create(&at, object).await {
+            Err(error) if error.code == 409 => Ok(()),
             outcome => outcome.map(drop),
         },
-        Action::Update { at, object, part: Part::Main } => {
-            world.update(&at, object).await.map(drop)
+        Action::Update { target: at, object, part: UpdatePart::Main } => {
+            context.update(&at, object).await.map(drop)
         }
-        Action::Update { at, object, part: Part::Status } => {
-            world.update_status(&at, object).await.map(drop)
+        Action::Update { target: at, object, part: UpdatePart::Status } => {
+            context.update_status(&at, object).await.map(drop)
         }
-        Action::Update { at, object, part: Part::Both } => {
-            world.update_whole(&at, object).await.map(drop)
+        Action::Update { target: at, object, part: UpdatePart::Both } => {
+            context.update_whole(&at, object).await.map(drop)
         }
-        Action::Delete { at, name, uid } => match world.delete(&at, &name, &uid).await {
-            Err(refused) if refused.code == 404 => Ok(()),
+        Action::Delete { target: at, name, uid } => match context.delete(&at, &name, &uid).await {
+            Err(error) if error.code == 404 => Ok(()),
             outcome => outcome.map(drop),
         },
     }
 }
 
-/// A plan as text, for tests: one line a write.
+/// Formats a plan for tests, with one line per write.
 pub fn describe(plan: &Plan) -> String {
     let mut out = String::new();
     for stage in &plan.stages {
         for action in stage {
-            let (verb, at, what) = match action {
-                Action::Create { at, object } => {
+            let (verb, target, object_name) = match action {
+                Action::Create { target: at, object } => {
                     ("create".to_owned(), at, object.name().to_owned())
                 }
-                Action::Update { at, object, part } => {
+                Action::Update { target: at, object, part } => {
                     (format!("update {part:?}").to_lowercase(), at, object.name().to_owned())
                 }
-                Action::Delete { at, name, .. } => ("delete".to_owned(), at, name.clone()),
+                Action::Delete { target: at, name, .. } => ("delete".to_owned(), at, name.clone()),
             };
-            let namespace =
-                if at.namespace.is_empty() { String::new() } else { format!("{}/", at.namespace) };
-            out.push_str(&format!("{verb} {} {}|{namespace}{what}\n", at.gvr.resource, at.cluster));
+            let namespace = if target.namespace.is_empty() {
+                String::new()
+            } else {
+                format!("{}/", target.namespace)
+            };
+            out.push_str(&format!(
+                "{verb} {} {}|{namespace}{object_name}\n",
+                target.gvr.resource, target.cluster
+            ));
         }
     }
     if let Some(after) = plan.after {
@@ -144,7 +152,7 @@ pub fn describe(plan: &Plan) -> String {
     out
 }
 
-pub(crate) fn create(at: world::Target, object: Value) -> Action {
-    let Value::Object(object) = object else { unreachable!("callers build objects") };
-    Action::Create { at, object }
+pub(crate) fn create(target: context::CollectionRef, object: Value) -> Action {
+    let Value::Object(object) = object else { unreachable!("callers pass JSON objects") };
+    Action::Create { target, object }
 }

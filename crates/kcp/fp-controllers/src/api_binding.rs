@@ -17,145 +17,161 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
+use crate::context::{ControllerContext, key};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, key};
 use crate::{action, builtin_names};
-use conflict::{Holder, Other, Others};
-use plan::{Binding, Exported, Snapshot};
+use conflict::{ExistingDefinition, ExistingDefinitions, Holder};
+use plan::{ApiBindingSnapshot, Binding, ExportedResource};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-apibinding",
     routes: &[
-        Route { group: group::APIS, resource: "apibindings", keys: Keys::Change(of_same_cluster) },
+        Route {
+            group: group::APIS,
+            resource: "apibindings",
+            keys: Keys::Change(keys_in_same_cluster),
+        },
         Route { group: group::CORE, resource: "logicalclusters", keys: Keys::Own },
-        Route { group: group::APIS, resource: "apiexports", keys: Keys::Lookup(of_export) },
-        Route { group: group::APIS, resource: "apiresourceschemas", keys: Keys::Lookup(of_schema) },
+        Route { group: group::APIS, resource: "apiexports", keys: Keys::Lookup(keys_for_export) },
+        Route {
+            group: group::APIS,
+            resource: "apiresourceschemas",
+            keys: Keys::Lookup(keys_for_schema),
+        },
         Route {
             group: group::APIEXTENSIONS,
             resource: "customresourcedefinitions",
-            keys: Keys::Lookup(of_crd),
+            keys: Keys::Lookup(keys_for_crd),
         },
     ],
     watch: None,
-    make: |world| Arc::new(ApiBindings(world)),
+    build: |context| Arc::new(ApiBindings(context)),
 };
 
-/// A key is a cluster: its bindings share the LogicalCluster, in which they lock resources.
-fn of_cluster(cluster: &ClusterName) -> ObjectKey {
+/// Returns the queue key for a cluster. All bindings of a cluster are reconciled together, because
+/// they lock their resources in the same LogicalCluster.
+fn cluster_key(cluster: &ClusterName) -> ObjectKey {
     key(cluster, names::LOGICAL_CLUSTER)
 }
 
-fn of_same_cluster(change: &Change) -> Vec<ObjectKey> {
-    vec![of_cluster(&change.entry.key.cluster)]
+fn keys_in_same_cluster(change: &Change) -> Vec<ObjectKey> {
+    vec![cluster_key(&change.entry.key.cluster)]
 }
 
-fn bindings(world: &World) -> Arc<fp_informer::Table> {
-    world.system(group::APIS, "apibindings")
+fn bindings(context: &ControllerContext) -> Arc<fp_informer::Table> {
+    context.system_table(group::APIS, "apibindings")
 }
 
-/// The clusters that bind an export, by the label that admission keeps.
-fn of_export(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    let label = fp_kcp::hash::export_label(&at.cluster, &at.name);
-    let all = world.everywhere(&bindings(world));
+/// Finds the clusters that bind an export, using the label that admission maintains.
+fn keys_for_export(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    let label = fp_kcp::hash::export_label(&object_key.cluster, &object_key.name);
+    let all = context.in_all_clusters(&bindings(context));
     let binds = |e: &&Arc<Entry>| e.label(names::EXPORT_LABEL) == Some(&label);
-    all.iter().filter(binds).map(|e| of_cluster(&e.key.cluster)).collect()
+    all.iter().filter(binds).map(|e| cluster_key(&e.key.cluster)).collect()
 }
 
-/// The clusters that wait for a schema, or for the CRD made of it. A binding waits for as long as its
-/// status does not name the schema's uid. It may already be bound, to what the export had before.
-fn of_schema(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    let schema = world.system(group::APIS, "apiresourceschemas").get(at);
-    let uid = schema.map(|schema| world.outlines.of(&schema).uid().to_owned());
-    let exports = world.in_cluster(&world.system(group::APIS, "apiexports"), &at.cluster);
-    let exports = exports.iter().filter(|export| export.mentions(&at.name));
-    let labels: HashSet<String> =
-        exports.map(|export| fp_kcp::hash::export_label(&at.cluster, &export.key.name)).collect();
-    let waits = |binding: &&Arc<Entry>| {
+/// Finds the clusters that are waiting for a schema or its bound CRD. A binding is waiting until
+/// its status contains the schema's UID. It may already be bound to an earlier schema of the
+/// export.
+fn keys_for_schema(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    let schema = context.system_table(group::APIS, "apiresourceschemas").get(object_key);
+    let uid = schema.map(|schema| context.outlines.get(&schema).uid().to_owned());
+    let exports =
+        context.in_cluster(&context.system_table(group::APIS, "apiexports"), &object_key.cluster);
+    let exports = exports.iter().filter(|export| export.json_contains(&object_key.name));
+    let labels: HashSet<String> = exports
+        .map(|export| fp_kcp::hash::export_label(&object_key.cluster, &export.key.name))
+        .collect();
+    let is_waiting = |binding: &&Arc<Entry>| {
         binding.label(names::EXPORT_LABEL).is_some_and(|label| labels.contains(label))
-            && uid.as_deref().is_none_or(|uid| !binding.mentions(uid))
+            && uid.as_deref().is_none_or(|uid| !binding.json_contains(uid))
     };
-    let all = world.everywhere(&bindings(world));
-    all.iter().filter(waits).map(|e| of_cluster(&e.key.cluster)).collect()
+    let all = context.in_all_clusters(&bindings(context));
+    all.iter().filter(is_waiting).map(|e| cluster_key(&e.key.cluster)).collect()
 }
 
-/// The clusters of bindings that are not bound yet. No other member of a binding is a phase, and in
-/// a string its quotes would be escaped.
-fn unbound(world: &World) -> Vec<ObjectKey> {
-    let all = world.everywhere(&bindings(world));
-    let waits = |e: &&Arc<Entry>| !e.mentions(r#""phase":"Bound""#);
-    all.iter().filter(waits).map(|e| of_cluster(&e.key.cluster)).collect()
+/// Finds the clusters with a binding that is not bound yet. Searching the raw JSON is safe: a
+/// binding has no other `phase` field, and quotes inside a string would be escaped.
+fn keys_of_unbound(context: &ControllerContext) -> Vec<ObjectKey> {
+    let all = context.in_all_clusters(&bindings(context));
+    let is_waiting = |e: &&Arc<Entry>| !e.json_contains(r#""phase":"Bound""#);
+    all.iter().filter(is_waiting).map(|e| cluster_key(&e.key.cluster)).collect()
 }
 
-fn of_crd(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    if at.cluster == ClusterName::system(system::BOUND_CRDS) {
+fn keys_for_crd(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    if object_key.cluster == ClusterName::system(system::BOUND_CRDS) {
         let schema = |crd: Arc<Object>| {
             let cluster = ClusterName::parse(crd.annotation(names::SCHEMA_CLUSTER)?).ok()?;
             Some(key(&cluster, crd.annotation(names::SCHEMA_NAME)?))
         };
-        match bound_crd(world, &at.name).and_then(schema) {
-            Some(schema) => of_schema(world, &schema),
-            None => unbound(world),
+        match bound_crd(context, &object_key.name).and_then(schema) {
+            Some(schema) => keys_for_schema(context, &schema),
+            None => keys_of_unbound(context),
         }
-    } else if at.cluster == ClusterName::system(system::SYSTEM_CRDS) {
-        // Every cluster has it, and it may conflict with what is bound there.
-        world.everywhere(&bindings(world)).iter().map(|e| of_cluster(&e.key.cluster)).collect()
+    } else if object_key.cluster == ClusterName::system(system::SYSTEM_CRDS) {
+        // A system CRD is served in every cluster, so it may conflict with any binding.
+        context
+            .in_all_clusters(&bindings(context))
+            .iter()
+            .map(|e| cluster_key(&e.key.cluster))
+            .collect()
     } else {
-        vec![of_cluster(&at.cluster)]
+        vec![cluster_key(&object_key.cluster)]
     }
 }
 
-struct ApiBindings(Arc<World>);
+struct ApiBindings(Arc<ControllerContext>);
 
-fn bound_crd(world: &World, name: &str) -> Option<Arc<Object>> {
+fn bound_crd(context: &ControllerContext, name: &str) -> Option<Arc<Object>> {
     let at = key(&ClusterName::system(system::BOUND_CRDS), name);
-    world
-        .builtin(group::APIEXTENSIONS, "customresourcedefinitions")
+    context
+        .builtin_table(group::APIEXTENSIONS, "customresourcedefinitions")
         .get(&at)
-        .map(|e| world.outlines.of(&e))
+        .map(|e| context.outlines.get(&e))
 }
 
 impl ApiBindings {
-    fn exported(&self, cluster: &ClusterName, export: &Object) -> Vec<Exported> {
-        let spec: ApiExportSpec = api::part(export, "spec");
-        let schemas = self.0.system(group::APIS, "apiresourceschemas");
-        let found = |r: &api::ExportResource| {
+    fn exported_resources(&self, cluster: &ClusterName, export: &Object) -> Vec<ExportedResource> {
+        let spec: ApiExportSpec = api::parse_field(export, "spec");
+        let schemas = self.0.system_table(group::APIS, "apiresourceschemas");
+        let lookup = |r: &api::ExportResource| {
             let entry = schemas.get(&key(cluster, &r.schema));
-            let outline = entry.as_ref().map(|e| self.0.outlines.of(e));
+            let outline = entry.as_ref().map(|e| self.0.outlines.get(e));
             let crd = outline.as_ref().and_then(|s| bound_crd(&self.0, s.uid()));
-            // Only a CRD that is still to be made needs the whole schema.
+            // The full schema is only needed to create the CRD.
             let schema = if crd.is_some() { outline } else { entry.map(|e| Arc::new(e.object())) };
-            Exported { schema_name: r.schema.clone(), is_crd: r.is_crd(), schema, crd }
+            ExportedResource { schema_name: r.schema.clone(), is_crd: r.is_crd(), schema, crd }
         };
-        spec.resources.iter().map(found).collect()
+        spec.resources.iter().map(lookup).collect()
     }
 
-    /// Of the CRDs of a cluster and what its bindings bring, all that may be in the way of
-    /// `exported`. `own` are the cluster's CRDs, of which there may be thousands.
+    /// Collects the definitions in a cluster whose names may conflict with `exported`. `local_crds`
+    /// holds the cluster's own CRDs, of which there may be thousands.
     fn definitions(
         &self,
-        own: &[Arc<Entry>],
+        local_crds: &[Arc<Entry>],
         bindings: &[Object],
-        exported: &[Vec<Exported>],
-    ) -> Others {
-        let crds = self.0.builtin(group::APIEXTENSIONS, "customresourcedefinitions");
+        exported: &[Vec<ExportedResource>],
+    ) -> ExistingDefinitions {
+        let crds = self.0.builtin_table(group::APIEXTENSIONS, "customresourcedefinitions");
         let system = self.0.in_cluster(&crds, &ClusterName::system(system::SYSTEM_CRDS));
         let schemas = exported.iter().flatten().filter_map(|exported| exported.schema.as_ref());
         let groups: HashSet<&str> =
             schemas.map(|schema| schema.text(&["spec", "group"]).unwrap_or("")).collect();
-        let is_near = |e: &&Arc<Entry>| {
-            let of = e.key.name.split_once('.').map_or("", |(_, group)| group);
-            groups.contains(if of == "core" { "" } else { of })
+        let in_exported_group = |e: &&Arc<Entry>| {
+            let crd_group = e.key.name.split_once('.').map_or("", |(_, group)| group);
+            groups.contains(if crd_group == "core" { "" } else { crd_group })
         };
-        let other = |crd: Arc<Object>, holder| Other { crd, holder };
-        let own = own.iter().filter(is_near);
-        let mut out: Vec<Other> =
-            own.map(|e| other(self.0.outlines.of(e), Holder::Workspace)).collect();
-        out.extend(system.iter().map(|e| other(self.0.outlines.of(e), Holder::System)));
+        let other = |crd: Arc<Object>, holder| ExistingDefinition { crd, holder };
+        let local_crds = local_crds.iter().filter(in_exported_group);
+        let mut out: Vec<ExistingDefinition> =
+            local_crds.map(|e| other(self.0.outlines.get(e), Holder::Workspace)).collect();
+        out.extend(system.iter().map(|e| other(self.0.outlines.get(e), Holder::System)));
         let builtin = builtin_names::definitions().iter().cloned();
         out.extend(builtin.map(|crd| other(crd, Holder::BuiltIn)));
         for binding in bindings {
-            let spec: ApiBindingSpec = api::part(binding, "spec");
-            let status: ApiBindingStatus = api::part(binding, "status");
+            let spec: ApiBindingSpec = api::parse_field(binding, "spec");
+            let status: ApiBindingStatus = api::parse_field(binding, "status");
             let export = spec.reference.export.unwrap_or_default();
             for bound in status.bound_resources {
                 if let Some(crd) = bound_crd(&self.0, &bound.schema.uid) {
@@ -165,7 +181,7 @@ impl ApiBindings {
                 }
             }
         }
-        Others::new(out)
+        ExistingDefinitions::new(out)
     }
 }
 
@@ -179,21 +195,22 @@ impl Reconciler for ApiBindings {
         8
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        if world.paths.is_being_emptied(&at.cluster) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        if context.paths.is_being_emptied(&object_key.cluster) {
             return Ok(Next::Done);
         }
-        let entries = world.in_cluster(&bindings(world), &at.cluster);
+        let entries = context.in_cluster(&bindings(context), &object_key.cluster);
         let objects: Vec<Object> = entries.iter().map(|e| e.object()).collect();
-        let exports: Vec<_> = objects.iter().map(|o| world.bound_export(&at.cluster, o)).collect();
-        let exported: Vec<Vec<Exported>> = exports
+        let exports: Vec<_> =
+            objects.iter().map(|o| context.bound_export(&object_key.cluster, o)).collect();
+        let exported: Vec<Vec<ExportedResource>> = exports
             .iter()
-            .map(|e| e.as_ref().map(|(c, e)| self.exported(c, e)).unwrap_or_default())
+            .map(|e| e.as_ref().map(|(c, e)| self.exported_resources(c, e)).unwrap_or_default())
             .collect();
-        let crds = world.builtin(group::APIEXTENSIONS, "customresourcedefinitions");
-        let own = world.in_cluster(&crds, &at.cluster);
-        let others = self.definitions(&own, &objects, &exported);
+        let crds = context.builtin_table(group::APIEXTENSIONS, "customresourcedefinitions");
+        let local_crds = context.in_cluster(&crds, &object_key.cluster);
+        let others = self.definitions(&local_crds, &objects, &exported);
         let bindings: Vec<Binding<'_>> = objects
             .iter()
             .zip(exports.iter().zip(&exported))
@@ -204,15 +221,15 @@ impl Reconciler for ApiBindings {
                 others: &others,
             })
             .collect();
-        let logical_cluster = world.logical_cluster(&at.cluster);
-        let crds: HashSet<&str> = own.iter().map(|crd| &*crd.key.name).collect();
-        let snapshot = Snapshot {
-            cluster: &at.cluster,
+        let logical_cluster = context.logical_cluster(&object_key.cluster);
+        let crds: HashSet<&str> = local_crds.iter().map(|crd| &*crd.key.name).collect();
+        let snapshot = ApiBindingSnapshot {
+            cluster: &object_key.cluster,
             logical_cluster: logical_cluster.as_ref(),
             bindings: &bindings,
             crds: &crds,
             now: &time::now(),
         };
-        Ok(action::run(world, plan::plan(&snapshot)).await?)
+        Ok(action::run(context, plan::plan(&snapshot)).await?)
     }
 }

@@ -1,4 +1,4 @@
-//! Deletes what an APIBinding brought, then lets the binding go.
+//! Deletes the objects of a terminating APIBinding's resources, then removes its finalizer.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,49 +14,65 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
-use crate::content::{self, Remaining};
-use crate::routes::{Controller, Keys, Route, deleting};
-use crate::world::{World, cluster_scoped, gvr, key};
+use crate::content::{self, RemainingContent};
+use crate::context::{ControllerContext, cluster_scoped, gvr, key};
+use crate::routes::{Controller, Keys, Route, key_if_deleting};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-apibindingdeletion",
-    routes: &[Route { group: group::APIS, resource: "apibindings", keys: Keys::Change(deleting) }],
+    routes: &[Route {
+        group: group::APIS,
+        resource: "apibindings",
+        keys: Keys::Change(key_if_deleting),
+    }],
     watch: None,
-    make: |world| Arc::new(Deletion(world)),
+    build: |context| Arc::new(Deletion(context)),
 };
 
-struct Deletion(Arc<World>);
+struct Deletion(Arc<ControllerContext>);
 
-/// Group, resource, schema uid and identity: equal in two bindings means the same objects.
-type Bound = (String, String, String, String);
+/// Group, resource, schema UID and identity. Two bindings with the same value serve the same
+/// objects.
+type BoundResourceId = (String, String, String, String);
 
-fn bound(binding: &Object) -> BTreeSet<Bound> {
-    let status: ApiBindingStatus = api::part(binding, "status");
-    let of = |b: api::BoundResource| (b.group, b.resource, b.schema.uid, b.schema.identity_hash);
-    status.bound_resources.into_iter().map(of).collect()
+fn bound_resources(binding: &Object) -> BTreeSet<BoundResourceId> {
+    let status: ApiBindingStatus = api::parse_field(binding, "status");
+    let to_id = |b: api::BoundResource| (b.group, b.resource, b.schema.uid, b.schema.identity_hash);
+    status.bound_resources.into_iter().map(to_id).collect()
 }
 
 impl Deletion {
-    /// What only this binding brings: the rest is adopted by another one of the cluster.
-    fn due(&self, at: &ObjectKey, binding: &Object) -> BTreeSet<Bound> {
-        let mut due = bound(binding);
-        for other in self.0.in_cluster(&self.0.system(group::APIS, "apibindings"), &at.cluster) {
-            if other.key != *at && !other.deleting {
-                let kept = self.promised(&at.cluster, &other.object());
-                due.retain(|b| !kept.contains(b));
+    /// Returns the resources that only this binding provides. Other bindings in the cluster adopt
+    /// the rest.
+    fn resources_to_delete(
+        &self,
+        object_key: &ObjectKey,
+        binding: &Object,
+    ) -> BTreeSet<BoundResourceId> {
+        let mut to_delete = bound_resources(binding);
+        for other in
+            self.0.in_cluster(&self.0.system_table(group::APIS, "apibindings"), &object_key.cluster)
+        {
+            if other.key != *object_key && !other.deleting {
+                let adopted = self.adoptable_resources(&object_key.cluster, &other.object());
+                to_delete.retain(|b| !adopted.contains(b));
             }
         }
-        due
+        to_delete
     }
 
-    /// What a binding has bound, and what its export would let it bind: a successor waits for the
-    /// resources that the binding under deletion still holds.
-    fn promised(&self, cluster: &ClusterName, binding: &Object) -> BTreeSet<Bound> {
-        let mut all = bound(binding);
+    /// Returns the resources that a binding has bound or could bind from its export. The latter
+    /// count because a successor cannot bind them while the terminating binding holds their locks.
+    fn adoptable_resources(
+        &self,
+        cluster: &ClusterName,
+        binding: &Object,
+    ) -> BTreeSet<BoundResourceId> {
+        let mut all = bound_resources(binding);
         let Some((provider, export)) = self.0.bound_export(cluster, binding) else { return all };
         let identity = export.text(&["status", "identityHash"]).unwrap_or("");
-        let schemas = self.0.system(group::APIS, "apiresourceschemas");
-        let export: api::ApiExportSpec = api::part(&export, "spec");
+        let schemas = self.0.system_table(group::APIS, "apiresourceschemas");
+        let export: api::ApiExportSpec = api::parse_field(&export, "spec");
         all.extend(export.resources.into_iter().filter_map(|r| {
             let schema = schemas.get(&key(&provider, &r.schema))?;
             Some((r.group, r.name, schema.object().uid().to_owned(), identity.to_owned()))
@@ -64,18 +80,23 @@ impl Deletion {
         all
     }
 
-    async fn empty(&self, at: &ObjectKey, due: &BTreeSet<Bound>) -> Result<Remaining, Error> {
-        let mut left = Remaining::default();
-        for info in self.0.served(&at.cluster) {
+    async fn delete_objects(
+        &self,
+        object_key: &ObjectKey,
+        to_delete: &BTreeSet<BoundResourceId>,
+    ) -> Result<RemainingContent, Error> {
+        let mut remaining = RemainingContent::default();
+        for info in self.0.served_resources(&object_key.cluster) {
             let fp_base::Segment::Identity(identity) = &info.segment else { continue };
-            let is_it = |b: &&Bound| {
+            let matches_resource = |b: &&BoundResourceId| {
                 b.0 == *info.gr.group && b.1 == *info.gr.resource && b.3 == identity.as_str()
             };
-            if due.iter().any(|b| is_it(&b)) {
-                left.merge(content::delete_all(&self.0, &info, &at.cluster, None).await?);
+            if to_delete.iter().any(|b| matches_resource(&b)) {
+                remaining
+                    .merge(content::delete_all(&self.0, &info, &object_key.cluster, None).await?);
             }
         }
-        Ok(left)
+        Ok(remaining)
     }
 }
 
@@ -89,44 +110,52 @@ impl Reconciler for Deletion {
         10
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        let Some(entry) = world.system(group::APIS, "apibindings").get(at) else {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        let Some(entry) = context.system_table(group::APIS, "apibindings").get(object_key) else {
             return Ok(Next::Done);
         };
         let binding = entry.object();
         if !entry.deleting || !binding.finalizers().contains(&names::API_BINDING_FINALIZER) {
             return Ok(Next::Done);
         }
-        // The workspace's own deletion also deletes its bindings.
-        if world.paths.is_being_emptied(&at.cluster) {
+        // The workspace deletion controller deletes the bindings in this case.
+        if context.paths.is_being_emptied(&object_key.cluster) {
             return Ok(Next::Done);
         }
-        let left = self.empty(at, &self.due(at, &binding)).await?;
-        let target = cluster_scoped(&at.cluster, gvr::api_bindings());
-        if left.is_empty() {
-            world.update(&target, without_finalizer(&binding)).await?;
+        let remaining = self
+            .delete_objects(object_key, &self.resources_to_delete(object_key, &binding))
+            .await?;
+        let target = cluster_scoped(&object_key.cluster, gvr::api_bindings());
+        if remaining.is_empty() {
+            context.update(&target, without_finalizer(&binding)).await?;
             return Ok(Next::Done);
         }
-        if let Some(told) = tell(&binding, &left, &time::now()) {
-            world.update_status(&target, told).await?;
+        if let Some(updated) = with_remaining_condition(&binding, &remaining, &time::now()) {
+            context.update_status(&target, updated).await?;
         }
-        left.check()?;
-        Ok(Next::After(content::RETRY / 4))
+        remaining.check()?;
+        Ok(Next::After(content::RETRY_DELAY / 4))
     }
 }
 
-/// The binding with the condition for what is left, if it says anything new.
-fn tell(binding: &Object, left: &Remaining, now: &str) -> Option<Object> {
+/// Returns the binding with a condition describing the remaining objects, or `None` if nothing
+/// changed.
+fn with_remaining_condition(
+    binding: &Object,
+    remaining: &RemainingContent,
+    now: &str,
+) -> Option<Object> {
     let mut new = binding.clone();
-    let reason = if left.has_finalizers() { "SomeFinalizersRemain" } else { "SomeResourcesRemain" };
+    let reason =
+        if remaining.has_finalizers() { "SomeFinalizersRemain" } else { "SomeResourcesRemain" };
     let kind = condition::BINDING_RESOURCE_DELETE_SUCCESS;
-    let bad = Condition::new_false(kind, reason, "Error", left.message());
-    conditions::set(&mut new, now, bad);
+    let failed = Condition::new_false(kind, reason, "Error", remaining.message());
+    conditions::set(&mut new, now, failed);
     (new != *binding).then_some(new)
 }
 
-/// The binding without the finalizer that stands for what it brought.
+/// Returns a copy of the binding without this controller's finalizer.
 pub fn without_finalizer(binding: &Object) -> Object {
     let mut new = binding.clone();
     new.remove_finalizer(names::API_BINDING_FINALIZER);

@@ -1,4 +1,5 @@
-//! The APIExport controller: an identity, its hash, and the default endpoint slice.
+//! The APIExport controller. Creates an export's identity, identity hash and default endpoint
+//! slice.
 
 pub mod plan;
 
@@ -12,9 +13,9 @@ use fp_kcp::names::group;
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::action;
+use crate::context::{ControllerContext, key};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, key};
-use plan::{SECRET_NAMESPACE, Snapshot};
+use plan::{ApiExportSnapshot, SECRET_NAMESPACE};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-apiexport",
@@ -23,34 +24,35 @@ pub const CONTROLLER: Controller = Controller {
         Route {
             group: group::APIS,
             resource: "apiexportendpointslices",
-            keys: Keys::Change(of_slice),
+            keys: Keys::Change(keys_for_slice),
         },
-        Route { group: "", resource: "secrets", keys: Keys::Lookup(of_secret) },
+        Route { group: "", resource: "secrets", keys: Keys::Lookup(keys_for_secret) },
     ],
     watch: None,
-    make: |world| Arc::new(ApiExports(world)),
+    build: |context| Arc::new(ApiExports(context)),
 };
 
-fn of_slice(change: &Change) -> Vec<ObjectKey> {
+fn keys_for_slice(change: &Change) -> Vec<ObjectKey> {
     vec![change.entry.key.clone()]
 }
 
-/// The exports of the secret's cluster that name it.
-fn of_secret(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    let exports = world.in_cluster(&world.system(group::APIS, "apiexports"), &at.cluster);
-    // Most secrets belong to no export, and exports can be large.
-    let names_it = |e: &&Arc<fp_informer::Entry>| {
-        if !e.mentions(&at.name) {
+/// Finds the exports that reference a secret.
+fn keys_for_secret(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    let exports =
+        context.in_cluster(&context.system_table(group::APIS, "apiexports"), &object_key.cluster);
+    // Avoid parsing: exports can be large, and most secrets are not referenced by one.
+    let references_secret = |e: &&Arc<fp_informer::Entry>| {
+        if !e.json_contains(&object_key.name) {
             return false;
         }
-        let spec: ApiExportSpec = api::part(&e.object(), "spec");
+        let spec: ApiExportSpec = api::parse_field(&e.object(), "spec");
         let secret = spec.identity.and_then(|i| i.secret_ref).unwrap_or_default();
-        secret.namespace == *at.namespace && secret.name == *at.name
+        secret.namespace == *object_key.namespace && secret.name == *object_key.name
     };
-    exports.iter().filter(names_it).map(|e| e.key.clone()).collect()
+    exports.iter().filter(references_secret).map(|e| e.key.clone()).collect()
 }
 
-struct ApiExports(Arc<World>);
+struct ApiExports(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for ApiExports {
@@ -58,42 +60,42 @@ impl Reconciler for ApiExports {
         CONTROLLER.name
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        if world.paths.is_being_emptied(&at.cluster) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        if context.paths.is_being_emptied(&object_key.cluster) {
             return Ok(Next::Done);
         }
-        let Some(entry) = world.system(group::APIS, "apiexports").get(at) else {
+        let Some(entry) = context.system_table(group::APIS, "apiexports").get(object_key) else {
             return Ok(Next::Done);
         };
         let export = entry.object();
-        let spec: ApiExportSpec = api::part(&export, "spec");
+        let spec: ApiExportSpec = api::parse_field(&export, "spec");
         let secret_ref = spec.identity.and_then(|i| i.secret_ref);
         let (namespace, name) = match &secret_ref {
             Some(secret) => (secret.namespace.as_str(), secret.name.as_str()),
-            None => (SECRET_NAMESPACE, &*at.name),
+            None => (SECRET_NAMESPACE, &*object_key.name),
         };
         let secret = ObjectKey {
-            cluster: at.cluster.clone(),
+            cluster: object_key.cluster.clone(),
             namespace: namespace.into(),
             name: name.into(),
         };
-        let slices = world.system(group::APIS, "apiexportendpointslices");
-        let path = world.paths.path(&at.cluster);
-        let plan = plan::plan(&Snapshot {
-            cluster: &at.cluster,
-            path: path.as_deref().unwrap_or(at.cluster.as_str()),
+        let slices = context.system_table(group::APIS, "apiexportendpointslices");
+        let path = context.paths.path(&object_key.cluster);
+        let plan = plan::plan(&ApiExportSnapshot {
+            cluster: &object_key.cluster,
+            path: path.as_deref().unwrap_or(object_key.cluster.as_str()),
             export: &export,
             has_secret_ref: secret_ref.is_some(),
-            secret: world.builtin("", "secrets").get(&secret).map(|e| e.object()).as_ref(),
-            has_namespace: world
-                .builtin("", "namespaces")
-                .get(&key(&at.cluster, SECRET_NAMESPACE))
+            secret: context.builtin_table("", "secrets").get(&secret).map(|e| e.object()).as_ref(),
+            has_namespace: context
+                .builtin_table("", "namespaces")
+                .get(&key(&object_key.cluster, SECRET_NAMESPACE))
                 .is_some(),
-            has_slice: slices.get(at).is_some(),
+            has_slice: slices.get(object_key).is_some(),
             fresh_key: fp_kcp::hash::random_identity_key(),
             now: &time::now(),
         });
-        Ok(action::run(world, plan).await?)
+        Ok(action::run(context, plan).await?)
     }
 }

@@ -1,4 +1,4 @@
-//! The names of the built-in resources, in the form in which CRDs record theirs.
+//! The names of the built-in resources, in the same format as a CRD's accepted names.
 //!
 //! CRDs and exports cannot use these names. Otherwise an export that defines `secrets` would
 //! receive the Secrets of every workspace that binds it.
@@ -9,14 +9,14 @@ use fp_object::Object;
 use fp_schema::ResourceInfo;
 use serde_json::{Value, json};
 
-/// Objects with the group and accepted names of the built-in resources. They have no uid.
+/// Returns a stub CRD for each built-in resource.
 pub fn definitions() -> &'static [Arc<Object>] {
     static ALL: LazyLock<Vec<Arc<Object>>> =
         LazyLock::new(|| fp_builtin::resources().iter().map(|info| definition(info)).collect());
     &ALL
 }
 
-/// A resource in that form.
+/// Builds a stub CRD with the group and accepted names of a resource. It has no UID.
 pub fn definition(info: &ResourceInfo) -> Arc<Object> {
     let names = json!({
         "plural": &*info.gr.resource, "singular": &*info.singular, "shortNames": info.short_names,
@@ -29,6 +29,6 @@ pub fn definition(info: &ResourceInfo) -> Arc<Object> {
     });
     match definition {
         Value::Object(definition) => Arc::new(definition),
-        _ => unreachable!("made an object just above"),
+        _ => unreachable!("built from an object literal"),
     }
 }

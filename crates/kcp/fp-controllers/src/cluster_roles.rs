@@ -1,5 +1,5 @@
-//! ClusterRole aggregation: a role with an aggregation rule holds the rules of the roles it
-//! selects (kube's clusterroleaggregation controller).
+//! ClusterRole aggregation: a role with an aggregation rule receives the rules of the roles it
+//! selects (Kubernetes' clusterroleaggregation controller).
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
-use fp_go::{Budget, Spent};
+use fp_go::{Budget, BudgetExhausted};
 use fp_informer::{Entry, ObjectKey};
 use fp_kcp::names::group;
 use fp_object::meta::Meta;
@@ -18,59 +18,63 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::action::{self, Plan};
+use crate::context::{ControllerContext, cluster_scoped, gvr};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, cluster_scoped, gvr};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kube-cluster-role-aggregation-controller",
     routes: &[Route {
         group: group::RBAC,
         resource: "clusterroles",
-        keys: Keys::Lookup(of_cluster),
+        keys: Keys::Lookup(aggregated_roles_in_cluster),
     }],
     watch: None,
-    make: |world| {
-        Arc::new(Aggregation { world, written: Mutex::new((Instant::now(), HashMap::new())) })
+    build: |context| {
+        Arc::new(Aggregation { context, written: Mutex::new((Instant::now(), HashMap::new())) })
     },
 };
 
 fn is_aggregate(entry: &Entry) -> bool {
-    // A scan of the bytes: nearly no role has the member.
-    entry.mentions("\"aggregationRule\"")
+    // Very few roles have this field, so search the raw JSON instead of parsing it.
+    entry.json_contains("\"aggregationRule\"")
 }
 
-fn of_cluster(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    let all = world.in_cluster(&world.builtin(group::RBAC, "clusterroles"), &at.cluster);
+fn aggregated_roles_in_cluster(
+    context: &ControllerContext,
+    object_key: &ObjectKey,
+) -> Vec<ObjectKey> {
+    let all = context
+        .in_cluster(&context.builtin_table(group::RBAC, "clusterroles"), &object_key.cluster);
     all.iter().filter(|e| is_aggregate(e)).map(|e| e.key.clone()).collect()
 }
 
-/// What one pass may cost, in steps of a [`Budget`]: a few hundredths of a second.
+/// The maximum cost of one reconcile, in [`Budget`] steps. This is a few tens of milliseconds.
 const STEPS_MAX: u64 = 4_000_000;
-const STEPS_OF_SELECTOR: u64 = 50;
-const STEPS_OF_MATCH: u64 = 5;
-const STEPS_OF_BYTE: u64 = 2;
-/// How many roles of one workspace are written within [`PERIOD`]. Roles that aggregate each other
-/// in a circle may change without end.
+const STEPS_PER_SELECTOR: u64 = 50;
+const STEPS_PER_MATCH: u64 = 5;
+const STEPS_PER_BYTE: u64 = 2;
+/// The maximum number of role updates per workspace and [`PERIOD`]. Roles that aggregate each other
+/// in a cycle could otherwise change forever.
 const WRITES_MAX: usize = 100;
 const PERIOD: Duration = Duration::from_secs(10);
 
 struct Aggregation {
-    world: Arc<World>,
-    /// Writes of the current period, by workspace.
+    context: Arc<ControllerContext>,
+    /// The start of the current period, and the number of writes per workspace since then.
     written: Mutex<(Instant, HashMap<ClusterName, usize>)>,
 }
 
 impl Aggregation {
-    /// Counts a write. If the workspace has had too many, returns how long to wait instead.
-    fn wait(&self, cluster: &ClusterName) -> Option<Duration> {
-        let (began, written) = &mut *self.written.lock();
-        if began.elapsed() >= PERIOD {
-            *began = Instant::now();
+    /// Counts a write. Returns how long to wait if the workspace is over its limit.
+    fn throttle(&self, cluster: &ClusterName) -> Option<Duration> {
+        let (started, written) = &mut *self.written.lock();
+        if started.elapsed() >= PERIOD {
+            *started = Instant::now();
             written.clear();
         }
         let n_writes = written.entry(cluster.clone()).or_default();
         *n_writes += 1;
-        (*n_writes > WRITES_MAX).then(|| PERIOD.saturating_sub(began.elapsed()))
+        (*n_writes > WRITES_MAX).then(|| PERIOD.saturating_sub(started.elapsed()))
     }
 }
 
@@ -80,16 +84,16 @@ impl Reconciler for Aggregation {
         CONTROLLER.name
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.world;
-        let table = world.builtin(group::RBAC, "clusterroles");
-        let Some(entry) = table.get(at) else { return Ok(Next::Done) };
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.context;
+        let table = context.builtin_table(group::RBAC, "clusterroles");
+        let Some(entry) = table.get(object_key) else { return Ok(Next::Done) };
         let role = entry.object();
-        let rules = match aggregated(&role, &world.in_cluster(&table, &at.cluster)) {
+        let rules = match aggregate_rules(&role, &context.in_cluster(&table, &object_key.cluster)) {
             Ok(Some(rules)) => rules,
             Ok(None) => return Ok(Next::Done),
             Err(error) => {
-                let (cluster, role) = (&at.cluster, &at.name);
+                let (cluster, role) = (&object_key.cluster, &object_key.name);
                 tracing::warn!(%cluster, %role, "the aggregation rule of a ClusterRole {error}");
                 return Ok(Next::Done);
             }
@@ -99,36 +103,43 @@ impl Reconciler for Aggregation {
         if new == role {
             return Ok(Next::Done);
         }
-        if let Some(wait) = self.wait(&at.cluster) {
+        if let Some(wait) = self.throttle(&object_key.cluster) {
             return Ok(Next::After(wait));
         }
-        let update =
-            action::update(cluster_scoped(&at.cluster, gvr::rbac("clusterroles")), &role, new);
-        Ok(action::run(world, Plan::none().then(update.into_iter().collect())).await?)
+        let update = action::update(
+            cluster_scoped(&object_key.cluster, gvr::rbac("clusterroles")),
+            &role,
+            new,
+        );
+        Ok(action::run(context, Plan::none().then(update.into_iter().collect())).await?)
     }
 }
 
-/// The rules of all selected roles, in order of the selectors and the roles' names, each rule once.
+/// Returns the deduplicated rules of all selected roles, ordered by selector and then by role name.
 /// Returns `None` for a role without an aggregation rule.
-fn aggregated(role: &Object, all: &[Arc<Entry>]) -> Result<Option<Vec<Value>>, Spent> {
+fn aggregate_rules(
+    role: &Object,
+    all: &[Arc<Entry>],
+) -> Result<Option<Vec<Value>>, BudgetExhausted> {
     let selectors = role.at(&["aggregationRule", "clusterRoleSelectors"]);
     let Some(selectors) = selectors.and_then(Value::as_array) else { return Ok(None) };
-    let budget = Budget::of(STEPS_MAX);
-    let mut left: Vec<&Arc<Entry>> = all.iter().filter(|e| *e.key.name != *role.name()).collect();
-    let (mut rules, mut known) = (Vec::new(), HashSet::new());
+    let budget = Budget::with_steps(STEPS_MAX);
+    let mut remaining: Vec<&Arc<Entry>> =
+        all.iter().filter(|e| *e.key.name != *role.name()).collect();
+    let (mut rules, mut seen) = (Vec::new(), HashSet::new());
     for selector in selectors {
-        budget.take(STEPS_OF_SELECTOR + STEPS_OF_MATCH * left.len() as u64)?;
+        budget.charge(STEPS_PER_SELECTOR + STEPS_PER_MATCH * remaining.len() as u64)?;
         let Ok(selector) = LabelSelector::from_object(Some(selector)) else { continue };
         // Take each role only once.
         let (selected, others) =
-            left.into_iter().partition(|entry| selector.matches(&entry.labels));
-        left = others;
+            remaining.into_iter().partition(|entry| selector.matches(&entry.labels));
+        remaining = others;
         for entry in selected {
-            budget.take(STEPS_OF_BYTE * entry.json.len() as u64)?;
+            budget.charge(STEPS_PER_BYTE * entry.json.len() as u64)?;
             let object = entry.object();
             let list = object.get("rules").and_then(Value::as_array);
             for rule in list.into_iter().flatten() {
-                if known.insert(rule.to_string()) {
+                if seen.insert(rule.to_string()) {
                     rules.push(rule.clone());
                 }
             }
@@ -143,7 +154,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::world::key;
+    use crate::context::key;
 
     fn role(name: &str, label: &str, verb: &str) -> Arc<Entry> {
         let object =
@@ -154,20 +165,24 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_taken_once_and_within_the_budget() {
+    fn deduplicates_rules_and_enforces_budget() {
         let all = [role("a", "x", "list"), role("b", "y", "watch"), role("c", "x", "list")];
         let aggregate = |selectors: Value| {
             let role = json!({
                 "metadata": {"name": "c"}, "aggregationRule": {"clusterRoleSelectors": selectors},
             });
             let role = role.as_object().expect("an object").clone();
-            aggregated(&role, &all).map(|rules| Value::from(rules.unwrap_or_default()).to_string())
+            aggregate_rules(&role, &all)
+                .map(|rules| Value::from(rules.unwrap_or_default()).to_string())
         };
         let by = |label: &str| json!({"matchLabels": {label: "true"}});
         assert_eq!(
             aggregate(json!([by("y"), by("x"), {}])),
             Ok(r#"[{"verbs":["watch"]},{"verbs":["get"]},{"verbs":["list"]}]"#.to_owned())
         );
-        assert_eq!(aggregate(vec![json!({"matchLabels": {"z": "1"}}); 100_000].into()), Err(Spent));
+        assert_eq!(
+            aggregate(vec![json!({"matchLabels": {"z": "1"}}); 100_000].into()),
+            Err(BudgetExhausted)
+        );
     }
 }

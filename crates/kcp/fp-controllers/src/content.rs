@@ -1,4 +1,4 @@
-//! Deleting everything of a resource in one place, and telling what is left.
+//! Deletes all objects of a resource in a cluster or namespace, and reports what remains.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,39 +10,41 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_schema::ResourceInfo;
-use fp_verbs::write::delete::Gone;
+use fp_verbs::write::delete::DeleteOutcome;
 use futures_util::future::join_all;
 
-use crate::garbage::plan::waits;
-use crate::world::{Target, World, seconds, since_secs};
+use crate::context::{CollectionRef, ControllerContext, timestamp_secs, unix_secs};
+use crate::garbage::plan::has_gc_finalizer;
 
-/// How soon to look again when something is left.
-pub const RETRY: Duration = Duration::from_secs(1);
-/// How many objects of a resource one pass deletes. Shutdown waits for running passes.
-const DELETES_MAX: usize = 32 * WRITES_AT_ONCE;
-/// How many finalizers a condition names.
+/// The delay before checking again for remaining objects.
+pub const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The maximum number of objects of a resource to delete in one reconcile. Shutdown waits for
+/// running reconciles.
+const DELETES_MAX: usize = 32 * CONCURRENT_WRITES;
+/// The maximum number of finalizers listed in a condition.
 const FINALIZERS_MAX: usize = 10;
-/// Waiting for less than this is not worth a write.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// How many writes are under way at once: they share commits of the store.
-pub const WRITES_AT_ONCE: usize = 64;
+/// How long a deletion must be blocked before it is reported in a condition.
+const REPORT_DELAY: Duration = Duration::from_secs(2);
+/// The number of writes issued concurrently, so that they can share store commits.
+pub const CONCURRENT_WRITES: usize = 64;
 
-/// What is left after a pass.
+/// A summary of the objects that remain after a reconcile.
 #[derive(Clone, Debug, Default)]
-pub struct Remaining {
-    /// `resource.group` to how many are left.
+pub struct RemainingContent {
+    /// The number of remaining objects per `resource.group`.
     resources: BTreeMap<String, usize>,
-    /// Finalizer to how many objects it holds.
+    /// The number of remaining objects per finalizer.
     pub(crate) finalizers: BTreeMap<String, usize>,
-    /// The earliest deletion timestamp among them, in seconds since 1970.
+    /// The earliest deletion timestamp of a remaining object, in Unix seconds.
     since: Option<i64>,
-    /// The first delete that was refused.
-    refusal: Option<Status>,
-    /// Whether the pass deleted anything. Deletion is complete after a pass that found nothing.
+    /// The error from the first failed delete.
+    error: Option<Status>,
+    /// Whether the reconcile deleted anything. Deletion is only complete once a reconcile finds
+    /// nothing.
     pub has_deleted: bool,
 }
 
-impl Remaining {
+impl RemainingContent {
     pub fn is_empty(&self) -> bool {
         self.resources.is_empty()
     }
@@ -51,15 +53,15 @@ impl Remaining {
         !self.finalizers.is_empty()
     }
 
-    /// Whether an object has been waiting long enough to report what holds it.
-    pub fn waits_long(&self, now: &str) -> bool {
-        self.since.is_some_and(|since| seconds(now) - since >= PATIENCE.as_secs() as i64)
+    /// Returns whether an object has been terminating for long enough to report what blocks it.
+    pub fn is_overdue(&self, now: &str) -> bool {
+        self.since.is_some_and(|since| unix_secs(now) - since >= REPORT_DELAY.as_secs() as i64)
     }
 
-    /// Fails if a delete was refused, so that the pass is logged and retried.
+    /// Returns an error if a delete failed, so that the reconcile is logged and retried.
     pub fn check(self) -> Result<Self, Status> {
-        match self.refusal {
-            Some(refusal) => Err(refusal),
+        match self.error {
+            Some(error) => Err(error),
             None => Ok(self),
         }
     }
@@ -73,19 +75,20 @@ impl Remaining {
             }
         }
         if entry.deleting {
-            self.wait_since(since_secs(&object, "deletionTimestamp"));
+            self.record_deletion_time(timestamp_secs(&object, "deletionTimestamp"));
         }
     }
 
-    /// Notes an object whose deletion failed. After a conflict, the next pass tries again.
-    pub fn refuse(&mut self, info: &ResourceInfo, entry: &Entry, refused: Status) {
+    /// Records an object that could not be deleted. A conflict does not count as an error, and the
+    /// next reconcile retries it.
+    pub fn add_failure(&mut self, info: &ResourceInfo, entry: &Entry, error: Status) {
         self.add(info, entry);
-        if refused.code != 409 {
-            self.refusal.get_or_insert(refused);
+        if error.code != 409 {
+            self.error.get_or_insert(error);
         }
     }
 
-    fn wait_since(&mut self, since: i64) {
+    fn record_deletion_time(&mut self, since: i64) {
         self.since = Some(self.since.map_or(since, |first| first.min(since)));
     }
 
@@ -96,22 +99,19 @@ impl Remaining {
         for (key, count) in other.finalizers {
             *self.finalizers.entry(key).or_default() += count;
         }
-        other.since.into_iter().for_each(|since| self.wait_since(since));
-        self.refusal = self.refusal.take().or(other.refusal);
+        other.since.into_iter().for_each(|since| self.record_deletion_time(since));
+        self.error = self.error.take().or(other.error);
         self.has_deleted |= other.has_deleted;
     }
 
-    /// What is left in a workspace, and why.
+    /// Describes what remains in a workspace, and why.
     pub fn message(&self) -> String {
-        let parts = [
-            self.resources_message(),
-            self.finalizers_message("workspace"),
-            self.refusal_message(),
-        ];
+        let parts =
+            [self.resources_message(), self.finalizers_message("workspace"), self.error_message()];
         parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 
-    /// As Kubernetes words it; `None` when nothing is left.
+    /// Lists the remaining resources in Kubernetes' wording. Returns `None` if there are none.
     pub fn resources_message(&self) -> Option<String> {
         let list = |(resource, count): (&String, &usize)| {
             format!("{resource} has {count} resource instances")
@@ -120,83 +120,85 @@ impl Remaining {
         (!all.is_empty()).then(|| format!("Some resources are remaining: {}", all.join(", ")))
     }
 
-    /// `place` is what is being emptied.
-    pub fn finalizers_message(&self, place: &str) -> Option<String> {
+    /// Lists the remaining finalizers. `container` is "namespace" or "workspace".
+    pub fn finalizers_message(&self, container: &str) -> Option<String> {
         let list = |(finalizer, count): (&String, &usize)| {
             format!("{finalizer} in {count} resource instances")
         };
         let all: Vec<String> = self.finalizers.iter().map(list).collect();
         (!all.is_empty()).then(|| {
-            format!("Some content in the {place} has finalizers remaining: {}", all.join(", "))
+            format!("Some content in the {container} has finalizers remaining: {}", all.join(", "))
         })
     }
 
-    pub fn refusal_message(&self) -> Option<String> {
-        self.refusal.as_ref().map(|refusal| format!("Failed to delete: {}", refusal.message))
+    pub fn error_message(&self) -> Option<String> {
+        self.error.as_ref().map(|error| format!("Failed to delete: {}", error.message))
     }
 }
 
-/// Deletes an object, if that has not been done yet. Returns it while finalizers hold it.
+/// Deletes an object unless it is already terminating. Returns the object if finalizers block its
+/// removal.
 pub async fn delete_one(
-    world: &World,
-    target: &Target,
+    context: &ControllerContext,
+    target: &CollectionRef,
     entry: &Entry,
 ) -> Result<Option<Object>, Status> {
     let object = entry.object();
-    if entry.deleting && !waits(entry) {
+    if entry.deleting && !has_gc_finalizer(entry) {
         return Ok(Some(object));
     }
-    match world.delete(target, &entry.key.name, object.uid()).await {
-        Ok(gone) => Ok(gone.left()),
-        Err(refused) if refused.code == 404 => Ok(None),
-        Err(refused) => Err(refused),
+    match context.delete(target, &entry.key.name, object.uid()).await {
+        Ok(outcome) => Ok(outcome.into_remaining()),
+        Err(error) if error.code == 404 => Ok(None),
+        Err(error) => Err(error),
     }
 }
 
-/// Deletes every object of a resource in a cluster (and namespace). Those already being deleted are
-/// left to their finalizers, but wait for no owners or dependents, which go too. If a delete is
-/// refused, the others are still made.
+/// Deletes every object of a resource in a cluster or namespace, continuing past failures.
+///
+/// Objects that are already terminating are left to their finalizers. They do not wait for the
+/// garbage collector, though, because their owners and dependents are being deleted too.
 pub async fn delete_all(
-    world: &World,
+    context: &ControllerContext,
     info: &Arc<ResourceInfo>,
     cluster: &ClusterName,
     namespace: Option<&str>,
-) -> Result<Remaining, Status> {
-    let mut left = Remaining::default();
+) -> Result<RemainingContent, Status> {
+    let mut remaining = RemainingContent::default();
     if !info.verbs.contains(&"delete") {
-        return Ok(left);
+        return Ok(remaining);
     }
-    let table = world.table_of(info);
+    let table = context.table_of(info);
     let entries = match namespace {
-        Some(namespace) => world.in_namespace(&table, cluster, namespace),
-        None => world.in_cluster(&table, cluster),
+        Some(namespace) => context.in_namespace(&table, cluster, namespace),
+        None => context.in_cluster(&table, cluster),
     };
     let gvr = Gvr::new(&info.gr.group, &info.storage_version().name, &info.gr.resource);
-    let (due, held): (Vec<_>, Vec<_>) =
-        entries.iter().partition(|entry| !entry.deleting || waits(entry));
-    held.into_iter().for_each(|entry| left.add(info, entry));
-    let (due, later) = due.split_at(due.len().min(DELETES_MAX));
+    let (to_delete, terminating): (Vec<_>, Vec<_>) =
+        entries.iter().partition(|entry| !entry.deleting || has_gc_finalizer(entry));
+    terminating.into_iter().for_each(|entry| remaining.add(info, entry));
+    let (to_delete, later) = to_delete.split_at(to_delete.len().min(DELETES_MAX));
     if !later.is_empty() {
-        *left.resources.entry(info.gr.to_string()).or_default() += later.len();
+        *remaining.resources.entry(info.gr.to_string()).or_default() += later.len();
     }
-    for some in due.chunks(WRITES_AT_ONCE) {
-        let deletes = some.iter().map(|entry| {
-            let target = Target {
+    for batch in to_delete.chunks(CONCURRENT_WRITES) {
+        let deletes = batch.iter().map(|entry| {
+            let target = CollectionRef {
                 cluster: cluster.clone(),
                 gvr: gvr.clone(),
                 namespace: entry.key.namespace.to_string(),
             };
-            async move { world.delete(&target, &entry.key.name, entry.object().uid()).await }
+            async move { context.delete(&target, &entry.key.name, entry.object().uid()).await }
         });
-        for (entry, outcome) in some.iter().zip(join_all(deletes).await) {
-            left.has_deleted |= outcome.is_ok();
+        for (entry, outcome) in batch.iter().zip(join_all(deletes).await) {
+            remaining.has_deleted |= outcome.is_ok();
             match outcome {
-                Ok(Gone::Removed(_)) => {}
-                Ok(Gone::Waits(_)) => left.add(info, entry),
-                Err(refused) if refused.code == 404 => {}
-                Err(refused) => left.refuse(info, entry, refused),
+                Ok(DeleteOutcome::Removed(_)) => {}
+                Ok(DeleteOutcome::Terminating(_)) => remaining.add(info, entry),
+                Err(error) if error.code == 404 => {}
+                Err(error) => remaining.add_failure(info, entry, error),
             }
         }
     }
-    Ok(left)
+    Ok(remaining)
 }

@@ -1,4 +1,4 @@
-//! Deletes bound CRDs that no binding uses any more, half an hour after they were made.
+//! Deletes bound CRDs that are at least 30 minutes old and no longer used by any binding.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,8 +12,8 @@ use fp_kcp::names::{group, system};
 use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
+use crate::context::{ControllerContext, cluster_scoped, gvr, timestamp_secs, unix_secs};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, cluster_scoped, gvr, seconds, since_secs};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-crdcleanup",
@@ -23,13 +23,13 @@ pub const CONTROLLER: Controller = Controller {
         keys: Keys::Own,
     }],
     watch: None,
-    make: |world| Arc::new(Cleanup(world)),
+    build: |context| Arc::new(Cleanup(context)),
 };
 
-/// A bound CRD is looked at this often, and is this old at least when it goes.
-const AGE: Duration = Duration::from_secs(30 * 60);
+/// The minimum age at which a bound CRD is deleted, and the interval between checks.
+const AGE_MIN: Duration = Duration::from_secs(30 * 60);
 
-struct Cleanup(Arc<World>);
+struct Cleanup(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for Cleanup {
@@ -41,26 +41,33 @@ impl Reconciler for Cleanup {
         1
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        if at.cluster != ClusterName::system(system::BOUND_CRDS) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        if object_key.cluster != ClusterName::system(system::BOUND_CRDS) {
             return Ok(Next::Done);
         }
-        let table = world.builtin(group::APIEXTENSIONS, "customresourcedefinitions");
-        let Some(entry) = table.get(at) else { return Ok(Next::Done) };
+        let table = context.builtin_table(group::APIEXTENSIONS, "customresourcedefinitions");
+        let Some(entry) = table.get(object_key) else { return Ok(Next::Done) };
         let crd = entry.object();
-        let age = seconds(&time::now()) - since_secs(&crd, "creationTimestamp");
+        let age = unix_secs(&time::now()) - timestamp_secs(&crd, "creationTimestamp");
         let is_used = || {
-            let bindings = world.everywhere(&world.system(group::APIS, "apibindings"));
-            bindings.iter().filter(|b| b.mentions(&at.name)).any(|b| {
-                let status: ApiBindingStatus = api::part(&b.object(), "status");
-                status.bound_resources.iter().any(|r| *r.schema.uid == *at.name)
+            let bindings =
+                context.in_all_clusters(&context.system_table(group::APIS, "apibindings"));
+            bindings.iter().filter(|b| b.json_contains(&object_key.name)).any(|b| {
+                let status: ApiBindingStatus = api::parse_field(&b.object(), "status");
+                status.bound_resources.iter().any(|r| *r.schema.uid == *object_key.name)
             })
         };
-        if age >= AGE.as_secs() as i64 && !is_used() {
-            world.delete(&cluster_scoped(&at.cluster, gvr::crds()), &at.name, crd.uid()).await?;
+        if age >= AGE_MIN.as_secs() as i64 && !is_used() {
+            context
+                .delete(
+                    &cluster_scoped(&object_key.cluster, gvr::crds()),
+                    &object_key.name,
+                    crd.uid(),
+                )
+                .await?;
             return Ok(Next::Done);
         }
-        Ok(Next::After(AGE))
+        Ok(Next::After(AGE_MIN))
     }
 }

@@ -1,10 +1,10 @@
-//! Garbage: objects whose owners are gone go too; a delete waits for an owner's dependents
-//! (`foregroundDeletion`) or leaves them behind (`orphan`)
-//! (`kubernetes/pkg/controller/garbagecollector`).
+//! The garbage collector (`kubernetes/pkg/controller/garbagecollector`). Deletes objects whose
+//! owners no longer exist, and implements the `foregroundDeletion` and `orphan` finalizers.
 //!
-//! One collector for all clusters. Its index ([`owners`]) holds what names an owner, and nothing
-//! else; a key is the uid of an owner in its cluster. As in Kubernetes, a cycle of owners is only
-//! broken if the collector itself deletes one of them.
+//! A single collector serves all clusters. Its index ([`owners`]) only tracks objects that have
+//! owner references or one of those finalizers. A queue key consists of a cluster and an object
+//! UID. As in Kubernetes, an ownership cycle is only broken if the collector itself deletes one of
+//! its members.
 
 pub mod owners;
 pub(crate) mod plan;
@@ -20,37 +20,37 @@ use fp_object::status::Status;
 use fp_object::{Object, json};
 use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::ResourceInfo;
-use fp_verbs::local::{At, Preconditions};
+use fp_verbs::local::{ObjectRef, Preconditions};
 use fp_verbs::request::options::Propagation;
 
-use self::owners::Place;
-use self::plan::{FOREGROUND, ORPHAN, Owner, Verdict, verdict, waits};
+use self::owners::ObjectLocation;
+use self::plan::{FOREGROUND, ORPHAN, OwnerState, Verdict, has_gc_finalizer, verdict};
 use crate::content;
+use crate::context::{CollectionRef, ControllerContext};
 use crate::routes::Controller;
-use crate::world::{Target, World};
 
-/// How many bytes of objects one step looks at: it holds a thread that also answers requests.
-const BYTES_AT_ONCE: usize = 256 << 10;
+/// The number of object bytes to process before yielding the thread to other tasks.
+const BATCH_BYTES: usize = 256 << 10;
 
 pub const CONTROLLER: Controller = Controller {
     name: "garbage-collector",
     routes: &[],
-    watch: Some(|world, table, change| world.owners.apply(table, change)),
-    make: |world| Arc::new(Collector(world)),
+    watch: Some(|context, table, change| context.owners.apply(table, change)),
+    build: |context| Arc::new(Collector(context)),
 };
 
-struct Collector(Arc<World>);
+struct Collector(Arc<ControllerContext>);
 
-/// An object and what defines it.
-struct Found {
+/// An object and its resource.
+struct ResolvedObject {
     info: Arc<ResourceInfo>,
     entry: Arc<Entry>,
 }
 
-impl Found {
-    fn target(&self) -> Target {
+impl ResolvedObject {
+    fn target(&self) -> CollectionRef {
         let Self { info, entry } = self;
-        Target {
+        CollectionRef {
             cluster: entry.key.cluster.clone(),
             gvr: Gvr::new(&info.gr.group, &info.storage_version().name, &info.gr.resource),
             namespace: entry.key.namespace.to_string(),
@@ -58,12 +58,12 @@ impl Found {
     }
 }
 
-/// Where the owner of a dependent is. `None`: an object without a namespace cannot be owned by one
-/// that has a namespace, and nothing follows from such a reference.
+/// Returns the key of a dependent's owner. Returns `None` if a cluster-scoped object refers to a
+/// namespaced owner, which is invalid and has no effect.
 fn key_of_owner(
-    dependent: &Found,
+    dependent: &ResolvedObject,
     info: &ResourceInfo,
-    reference: &plan::Reference,
+    reference: &plan::OwnerReference,
 ) -> Option<ObjectKey> {
     let ObjectKey { cluster, namespace, .. } = &dependent.entry.key;
     let namespace = match (info.namespaced(), namespace.is_empty()) {
@@ -74,7 +74,7 @@ fn key_of_owner(
     Some(ObjectKey { cluster: cluster.clone(), namespace, name: reference.name.as_str().into() })
 }
 
-fn is_meant(entry: &Entry, reference: &plan::Reference) -> bool {
+fn matches_uid(entry: &Entry, reference: &plan::OwnerReference) -> bool {
     json::scan_meta(&entry.json).is_ok_and(|scanned| scanned.uid == reference.uid)
 }
 
@@ -88,98 +88,113 @@ impl Reconciler for Collector {
         4
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let (cluster, uid) = (&at.cluster, &*at.name);
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let (cluster, uid) = (&object_key.cluster, &*object_key.name);
         let owners = &self.0.owners;
         if !owners.is_complete() {
-            return Ok(Next::After(content::RETRY / 10));
+            return Ok(Next::After(content::RETRY_DELAY / 10));
         }
-        let kinds = Kinds { world: &self.0, served: self.0.served(cluster) };
-        let found = |places: Vec<Arc<Place>>| -> Vec<Found> {
-            places.iter().filter_map(|place| kinds.found(place)).collect()
+        let cluster_resources =
+            ServedResources { context: &self.0, served: self.0.served_resources(cluster) };
+        let resolve_all = |locations: Vec<Arc<ObjectLocation>>| -> Vec<ResolvedObject> {
+            locations.iter().filter_map(|location| cluster_resources.resolve(location)).collect()
         };
-        let dependent = owners.place_of(cluster, uid).and_then(|place| kinds.found(&place));
+        let dependent = owners
+            .location_of(cluster, uid)
+            .and_then(|location| cluster_resources.resolve(&location));
         if let Some(dependent) = dependent.filter(|found| !found.entry.deleting) {
-            self.settle(&kinds, &dependent).await?;
+            self.process_dependent(&cluster_resources, &dependent).await?;
         }
-        // What is being deleted already needs nothing more: objects may own each other in circles.
-        let undecided = |mut all: Vec<Found>| {
+        // Skip objects that are already terminating, because ownership may be cyclic.
+        let not_terminating = |mut all: Vec<ResolvedObject>| {
             all.retain(|found| !found.entry.deleting);
             all
         };
         if owners.is_gone(cluster, uid) {
-            let all = undecided(found(owners.dependents(cluster, uid)));
-            self.each(&all, |dependent| self.settle(&kinds, dependent)).await?;
+            let all = not_terminating(resolve_all(owners.dependents(cluster, uid)));
+            self.for_each_batched(&all, |dependent| {
+                self.process_dependent(&cluster_resources, dependent)
+            })
+            .await?;
             owners.forget(cluster, uid);
             return Ok(Next::Done);
         }
-        let Some((place, wait)) = owners.leaving(cluster, uid) else { return Ok(Next::Done) };
+        let Some((location, wait)) = owners.terminating(cluster, uid) else {
+            return Ok(Next::Done);
+        };
         if !wait.is_zero() {
             return Ok(Next::After(wait));
         }
-        let Some(owner) = kinds.found(&place).filter(|found| found.entry.deleting) else {
+        let Some(owner) = cluster_resources.resolve(&location).filter(|found| found.entry.deleting)
+        else {
             return Ok(Next::Done);
         };
         let object = owner.entry.object();
         let finalizers = object.finalizers();
         if finalizers.contains(&ORPHAN) {
-            let (all, uids) = (found(owners.dependents(cluster, uid)), [uid.to_owned()].into());
-            self.each(&all, |dependent| self.let_go(dependent, &uids)).await?;
-            self.release(&owner, ORPHAN).await?;
+            let (all, uids) =
+                (resolve_all(owners.dependents(cluster, uid)), [uid.to_owned()].into());
+            self.for_each_batched(&all, |dependent| self.remove_owners(dependent, &uids)).await?;
+            self.remove_finalizer(&owner, ORPHAN).await?;
         } else if finalizers.contains(&FOREGROUND) {
-            let blocking = found(owners.blocking(cluster, uid));
+            let blocking = resolve_all(owners.blocking(cluster, uid));
             if blocking.is_empty() {
-                self.release(&owner, FOREGROUND).await?;
+                self.remove_finalizer(&owner, FOREGROUND).await?;
                 return Ok(Next::Done);
             }
-            let undecided = undecided(blocking);
-            self.each(&undecided, |dependent| self.settle(&kinds, dependent)).await?;
-            // The end of each dependent wakes the owner; this is for one that could not be settled.
-            return Ok(Next::After(content::RETRY * 30));
+            let not_terminating = not_terminating(blocking);
+            self.for_each_batched(&not_terminating, |dependent| {
+                self.process_dependent(&cluster_resources, dependent)
+            })
+            .await?;
+            // Removing a dependent requeues its owner. This retry covers dependents that could not
+            // be processed.
+            return Ok(Next::After(content::RETRY_DELAY * 30));
         }
         Ok(Next::Done)
     }
 }
 
-/// Reading the owners of one dependent.
+/// The state used while looking up the owners of one dependent.
 #[derive(Default)]
-struct Reading {
-    /// Memory may be behind the store, so the first owner that is missing there is read from the
-    /// store. That brings memory up to date for the others.
-    has_refreshed_memory: bool,
-    /// How much has been read since the last pause.
+struct OwnerLookup {
+    /// Whether a consistent read has been done. The informer may lag behind the store, so the first
+    /// owner missing from it needs one. After that, the informer is up to date for the other
+    /// owners.
+    is_informer_synced: bool,
+    /// The number of bytes read since the last yield.
     n_bytes: usize,
 }
 
-impl Reading {
-    /// Lets others use the thread now and then.
-    async fn pause(&mut self, n_bytes: usize) {
+impl OwnerLookup {
+    /// Counts bytes read, and periodically yields to other tasks.
+    async fn maybe_yield(&mut self, n_bytes: usize) {
         self.n_bytes += n_bytes;
-        if self.n_bytes > BYTES_AT_ONCE {
+        if self.n_bytes > BATCH_BYTES {
             self.n_bytes = 0;
             tokio::task::yield_now().await;
         }
     }
 }
 
-/// What a cluster serves, looked up once in a pass.
-struct Kinds<'a> {
-    world: &'a World,
+/// The resources that a cluster serves, looked up once per reconcile.
+struct ServedResources<'a> {
+    context: &'a ControllerContext,
     served: Vec<Arc<ResourceInfo>>,
 }
 
-impl Kinds<'_> {
-    fn found(&self, place: &Place) -> Option<Found> {
-        let entry = self.world.informer.table(&place.table).get(&place.key)?;
-        let is_its = |info: &&Arc<ResourceInfo>| {
-            info.gr == place.table.gr && self.world.table_of(info).id() == &place.table
+impl ServedResources<'_> {
+    fn resolve(&self, location: &ObjectLocation) -> Option<ResolvedObject> {
+        let entry = self.context.informer.table(&location.table).get(&location.key)?;
+        let owns_table = |info: &&Arc<ResourceInfo>| {
+            info.gr == location.table.gr && self.context.table_of(info).id() == &location.table
         };
-        let info = self.served.iter().find(is_its)?.clone();
-        Some(Found { info, entry })
+        let info = self.served.iter().find(owns_table)?.clone();
+        Some(ResolvedObject { info, entry })
     }
 
-    /// The resource that an owner reference means.
-    fn of_owner(&self, api_version: &str, kind: &str) -> Option<&Arc<ResourceInfo>> {
+    /// Returns the resource that an owner reference points to.
+    fn owner_resource(&self, api_version: &str, kind: &str) -> Option<&Arc<ResourceInfo>> {
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         self.served.iter().find(|info| {
             *info.kind == *kind && *info.gr.group == *group && info.version(version).is_some()
@@ -188,59 +203,69 @@ impl Kinds<'_> {
 }
 
 impl Collector {
-    /// Does the same with many, some of them at once: their writes share commits of the store. The
-    /// first refusal is answered, after all have been tried.
-    async fn each<'a, F>(
+    /// Runs `action` on all objects in concurrent batches, so that their writes share store
+    /// commits. Tries every object, then returns the first error.
+    async fn for_each_batched<'a, F>(
         &self,
-        all: &'a [Found],
-        action: impl Fn(&'a Found) -> F,
+        all: &'a [ResolvedObject],
+        action: impl Fn(&'a ResolvedObject) -> F,
     ) -> Result<(), Status>
     where
         F: Future<Output = Result<(), Status>>,
     {
         let mut outcome = Ok(());
-        let mut left = all;
-        while !left.is_empty() {
+        let mut remaining = all;
+        while !remaining.is_empty() {
             let mut n_bytes = 0;
-            let is_small = |found: &&Found| {
+            let fits_in_batch = |found: &&ResolvedObject| {
                 n_bytes += found.entry.json.len();
-                n_bytes <= BYTES_AT_ONCE
+                n_bytes <= BATCH_BYTES
             };
-            let n_small = left.iter().take(content::WRITES_AT_ONCE).take_while(is_small).count();
-            let (some, rest) = left.split_at(n_small.max(1));
-            let done = futures_util::future::join_all(some.iter().map(&action)).await;
+            let batch_len =
+                remaining.iter().take(content::CONCURRENT_WRITES).take_while(fits_in_batch).count();
+            let (batch, rest) = remaining.split_at(batch_len.max(1));
+            let done = futures_util::future::join_all(batch.iter().map(&action)).await;
             outcome = done.into_iter().fold(outcome, Result::and);
-            left = rest;
+            remaining = rest;
             tokio::task::yield_now().await;
         }
         outcome
     }
 
-    /// Does with a dependent what its owners make of it.
-    async fn settle(&self, kinds: &Kinds<'_>, dependent: &Found) -> Result<(), Status> {
+    /// Keeps, updates or deletes a dependent according to the state of its owners.
+    async fn process_dependent(
+        &self,
+        cluster_resources: &ServedResources<'_>,
+        dependent: &ResolvedObject,
+    ) -> Result<(), Status> {
         let object = dependent.entry.object();
         let references = plan::references(&object);
         let cluster = &dependent.entry.key.cluster;
-        let known = self.0.owners.known(cluster, &references);
+        let indexed = self.0.owners.owner_states(cluster, &references);
         let mut resources: HashMap<(&str, &str), Option<&Arc<ResourceInfo>>> = HashMap::new();
         let mut owners = Vec::with_capacity(references.len());
-        let mut reading = Reading::default();
-        for (reference, known) in references.iter().zip(known) {
+        let mut lookup = OwnerLookup::default();
+        for (reference, indexed) in references.iter().zip(indexed) {
             let kind = (reference.api_version.as_str(), reference.kind.as_str());
-            let info = resources.entry(kind).or_insert_with(|| kinds.of_owner(kind.0, kind.1));
-            let at = info.and_then(|info| Some((info, key_of_owner(dependent, info, reference)?)));
-            let state = match (at, known) {
+            let info = resources
+                .entry(kind)
+                .or_insert_with(|| cluster_resources.owner_resource(kind.0, kind.1));
+            let owner_key =
+                info.and_then(|info| Some((info, key_of_owner(dependent, info, reference)?)));
+            let state = match (owner_key, indexed) {
                 // The owner's definition may have been deleted together with it.
                 (None, _) if info.is_none() && self.0.owners.is_gone(cluster, &reference.uid) => {
-                    Owner::Gone
+                    OwnerState::Gone
                 }
-                (None, _) => Owner::Unknown,
-                (Some((info, key)), Some((place, owner)))
-                    if place.table.gr == info.gr && place.key == key =>
+                (None, _) => OwnerState::Unknown,
+                (Some((info, key)), Some((location, owner)))
+                    if location.table.gr == info.gr && location.key == key =>
                 {
                     owner
                 }
-                (Some((info, key)), _) => self.owner(info, key, reference, &mut reading).await?,
+                (Some((info, key)), _) => {
+                    self.look_up_owner(info, key, reference, &mut lookup).await?
+                }
             };
             owners.push((reference.uid.clone(), state));
         }
@@ -248,28 +273,29 @@ impl Collector {
         let has_dependents = self.0.owners.has_dependents(cluster, uid);
         match verdict(&object, &owners, has_dependents) {
             Verdict::Keep => Ok(()),
-            Verdict::LetGo(gone) => self.let_go(dependent, &gone).await,
-            // Breaks a possible cycle, as Kubernetes does. The write causes another pass.
+            Verdict::RemoveOwners(gone) => self.remove_owners(dependent, &gone).await,
+            // Break a possible cycle, as Kubernetes does. The write triggers another reconcile.
             Verdict::Delete(Propagation::Foreground)
                 if references.iter().any(|reference| reference.blocks)
-                    && self.has_waiting_dependent(kinds, dependent, uid) =>
+                    && self.has_waiting_dependent(cluster_resources, dependent, uid) =>
             {
-                self.change(dependent, plan::unblock_owners).await
+                self.update_metadata(dependent, plan::unblock_owners).await
             }
             Verdict::Delete(propagation) => {
                 let target = dependent.target();
-                let at = At {
+                let object_ref = ObjectRef {
                     cluster: &target.cluster,
                     gvr: &target.gvr,
                     namespace: &target.namespace,
                     name: &dependent.entry.key.name,
                 };
-                // Only the object that was looked at: it may have found another owner.
+                // Only delete the version that we examined. A newer one may have gained an owner.
                 let preconditions = Preconditions {
                     uid: Some(uid.to_owned()),
                     resource_version: Some(dependent.entry.revision.to_string()),
                 };
-                let deleted = self.0.client.delete_with(at, preconditions, Some(propagation)).await;
+                let deleted =
+                    self.0.client.delete_with(object_ref, preconditions, Some(propagation)).await;
                 match deleted {
                     Err(status) if status.code != 404 => Err(status),
                     _ => Ok(()),
@@ -278,62 +304,75 @@ impl Collector {
         }
     }
 
-    /// Whether an object is blocked by a dependent that waits for dependents of its own.
-    fn has_waiting_dependent(&self, kinds: &Kinds<'_>, owner: &Found, uid: &str) -> bool {
+    /// Returns whether an object is blocked by a dependent that is waiting for its own dependents.
+    fn has_waiting_dependent(
+        &self,
+        cluster_resources: &ServedResources<'_>,
+        owner: &ResolvedObject,
+        uid: &str,
+    ) -> bool {
         let blocking = self.0.owners.blocking(&owner.entry.key.cluster, uid);
-        let mut found = blocking.iter().filter_map(|place| kinds.found(place));
-        found.any(|found| found.entry.deleting && waits(&found.entry))
+        let mut found = blocking.iter().filter_map(|location| cluster_resources.resolve(location));
+        found.any(|found| found.entry.deleting && has_gc_finalizer(&found.entry))
     }
 
-    /// Whether an owner exists that neither has owners nor waits for its dependents.
-    async fn owner(
+    /// Checks whether an owner exists. Used for owners that are not in the index.
+    async fn look_up_owner(
         &self,
         info: &Arc<ResourceInfo>,
         key: ObjectKey,
-        reference: &plan::Reference,
-        reading: &mut Reading,
-    ) -> Result<Owner, Status> {
+        reference: &plan::OwnerReference,
+        lookup: &mut OwnerLookup,
+    ) -> Result<OwnerState, Status> {
         if let Some(entry) = self.0.table_of(info).get(&key) {
-            reading.pause(entry.json.len()).await;
-            if is_meant(&entry, reference) {
-                return Ok(Owner::Solid);
+            lookup.maybe_yield(entry.json.len()).await;
+            if matches_uid(&entry, reference) {
+                return Ok(OwnerState::Present);
             }
         }
         // Fail if an owner exists but cannot be read.
         let gvr = Gvr::new(&info.gr.group, &info.storage_version().name, &info.gr.resource);
         let ObjectKey { cluster, namespace, name } = &key;
-        let at = At { cluster, gvr: &gvr, namespace, name };
-        let found = match reading.has_refreshed_memory {
-            true => self.0.client.get_known(at).await,
-            false => self.0.client.get(at).await,
+        let object_ref = ObjectRef { cluster, gvr: &gvr, namespace, name };
+        let found = match lookup.is_informer_synced {
+            true => self.0.client.get_cached(object_ref).await,
+            false => self.0.client.get(object_ref).await,
         };
         let exists = match found {
-            Ok(entry) => is_meant(&entry, reference),
+            Ok(entry) => matches_uid(&entry, reference),
             Err(status) if status.code == 404 => false,
             Err(status) => return Err(status),
         };
-        reading.has_refreshed_memory = true;
-        Ok(if exists { Owner::Solid } else { Owner::Gone })
+        lookup.is_informer_synced = true;
+        Ok(if exists { OwnerState::Present } else { OwnerState::Gone })
     }
 
-    /// Takes owners out of a dependent.
-    async fn let_go(&self, dependent: &Found, uids: &HashSet<String>) -> Result<(), Status> {
-        let change = |object: &mut Object| plan::without_owners(object, uids);
-        self.change(dependent, change).await
-    }
-
-    async fn release(&self, owner: &Found, finalizer: &str) -> Result<(), Status> {
-        self.change(owner, |object| object.remove_finalizer(finalizer)).await
-    }
-
-    async fn change(
+    /// Removes the references to the given owners from a dependent.
+    async fn remove_owners(
         &self,
-        found: &Found,
+        dependent: &ResolvedObject,
+        uids: &HashSet<String>,
+    ) -> Result<(), Status> {
+        let change = |object: &mut Object| plan::remove_owners(object, uids);
+        self.update_metadata(dependent, change).await
+    }
+
+    async fn remove_finalizer(
+        &self,
+        owner: &ResolvedObject,
+        finalizer: &str,
+    ) -> Result<(), Status> {
+        self.update_metadata(owner, |object| object.remove_finalizer(finalizer)).await
+    }
+
+    async fn update_metadata(
+        &self,
+        found: &ResolvedObject,
         change: impl Fn(&mut Object) + Send + Sync,
     ) -> Result<(), Status> {
         let (target, name) = (found.target(), &found.entry.key.name);
-        let Target { cluster, gvr, namespace } = &target;
-        let at = At { cluster, gvr, namespace, name };
-        self.0.client.change_metadata(at, found.entry.object().uid(), change).await
+        let CollectionRef { cluster, gvr, namespace } = &target;
+        let object_ref = ObjectRef { cluster, gvr, namespace, name };
+        self.0.client.change_metadata(object_ref, found.entry.object().uid(), change).await
     }
 }

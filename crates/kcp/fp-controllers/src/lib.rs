@@ -1,9 +1,11 @@
-//! The reconcilers. Per controller: `x.rs` gathers what a pass looks at and says which changes
-//! wake it; `x/plan.rs` decides, purely; [`action`] runs the decision.
+//! kcp's controllers. For each controller, `x.rs` declares the changes that trigger it and gathers
+//! its inputs, `x/plan.rs` decides what to write using pure functions, and [`action`] performs the
+//! writes.
 //!
-//! Invariants: a pass reads the informer and writes through the verbs; nothing is kept between
-//! passes; a controller is a row of [`table`].
-//! Deliberately absent: HTTP, stores, one controller knowing another.
+//! Invariants: a reconcile reads from the informer and writes through `fp-verbs`. Any state kept
+//! between reconciles can be rebuilt. Every controller is listed in [`table`].
+//!
+//! Controllers do not use HTTP or the store directly, and do not communicate with each other.
 
 pub mod action;
 mod api_binding;
@@ -12,6 +14,7 @@ mod api_export;
 mod builtin_names;
 mod cluster_roles;
 mod content;
+pub mod context;
 mod crd;
 mod crd_cleanup;
 mod endpoint_slice;
@@ -27,4 +30,3 @@ pub mod routes;
 pub mod table;
 mod workspace;
 mod workspace_type;
-pub mod world;

@@ -1,4 +1,5 @@
-//! The LogicalCluster controller: phase, labels, promised objects, the owner's rights.
+//! The LogicalCluster controller. Maintains the phase and labels, creates the default objects of
+//! the workspace's type, and grants the owner access.
 
 pub mod bindings;
 pub mod plan;
@@ -21,72 +22,102 @@ use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
 use self::plan::WORKSPACE_ADMIN;
-use self::snapshot::{Promised, Snapshot, Wanted};
+use self::snapshot::{DefaultBindings, DesiredBinding, LogicalClusterSnapshot};
 use crate::action::{self, Action, Plan};
+use crate::context::{ControllerContext, cluster_scoped, gvr, key, timestamp_secs, unix_secs};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, cluster_scoped, gvr, key, seconds, since_secs};
 
-/// Waiting for less than this is not worth a write.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long initialization must be blocked before it is reported in a condition.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-logicalcluster",
     routes: &[
         Route { group: group::CORE, resource: "logicalclusters", keys: Keys::Own },
-        Route { group: group::APIS, resource: "apibindings", keys: Keys::Change(of_same_cluster) },
-        Route { group: "", resource: "namespaces", keys: Keys::Change(of_same_cluster) },
-        Route { group: group::RBAC, resource: "clusterrolebindings", keys: Keys::Change(of_admin) },
-        Route { group: group::TENANCY, resource: "workspacetypes", keys: Keys::Lookup(of_type) },
-        Route { group: group::APIS, resource: "apiexports", keys: Keys::Lookup(of_export) },
+        Route {
+            group: group::APIS,
+            resource: "apibindings",
+            keys: Keys::Change(keys_in_same_cluster),
+        },
+        Route { group: "", resource: "namespaces", keys: Keys::Change(keys_in_same_cluster) },
+        Route {
+            group: group::RBAC,
+            resource: "clusterrolebindings",
+            keys: Keys::Change(keys_for_admin_binding),
+        },
+        Route {
+            group: group::TENANCY,
+            resource: "workspacetypes",
+            keys: Keys::Lookup(keys_for_type),
+        },
+        Route { group: group::APIS, resource: "apiexports", keys: Keys::Lookup(keys_for_export) },
     ],
     watch: None,
-    make: |world| Arc::new(LogicalClusters(world)),
+    build: |context| Arc::new(LogicalClusters(context)),
 };
 
-fn of_cluster(cluster: &ClusterName) -> ObjectKey {
+fn cluster_key(cluster: &ClusterName) -> ObjectKey {
     key(cluster, names::LOGICAL_CLUSTER)
 }
 
-fn of_same_cluster(change: &Change) -> Vec<ObjectKey> {
-    vec![of_cluster(&change.entry.key.cluster)]
+fn keys_in_same_cluster(change: &Change) -> Vec<ObjectKey> {
+    vec![cluster_key(&change.entry.key.cluster)]
 }
 
-fn of_admin(change: &Change) -> Vec<ObjectKey> {
-    if &*change.entry.key.name == WORKSPACE_ADMIN { of_same_cluster(change) } else { Vec::new() }
+fn keys_for_admin_binding(change: &Change) -> Vec<ObjectKey> {
+    if &*change.entry.key.name == WORKSPACE_ADMIN {
+        keys_in_same_cluster(change)
+    } else {
+        Vec::new()
+    }
 }
 
-/// The clusters of a WorkspaceType, or of one that extends it.
-fn of_type(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    with_type(world, |kind| kind.cluster == at.cluster && *kind.name == *at.name)
-}
-
-/// The clusters whose type binds an export of this name by default.
-fn of_export(world: &World, at: &ObjectKey) -> Vec<ObjectKey> {
-    with_type(world, |kind| {
-        kind.value.default_api_bindings.iter().any(|bound| *bound.export == *at.name)
+/// Finds the clusters whose type is, or extends, the given WorkspaceType.
+fn keys_for_type(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    clusters_with_type(context, |workspace_type| {
+        workspace_type.cluster == object_key.cluster && *workspace_type.name == *object_key.name
     })
 }
 
-/// The clusters for which `fits` is true of their type or one that it extends. A type that cannot
-/// be resolved may be waiting for the change.
-fn with_type(world: &World, fits: impl Fn(&WorkspaceType) -> bool) -> Vec<ObjectKey> {
-    let mut known: HashMap<(TypeRef, Option<Box<str>>), bool> = HashMap::new();
+/// Finds the clusters whose type has a default binding to an export with this name.
+fn keys_for_export(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
+    clusters_with_type(context, |workspace_type| {
+        workspace_type
+            .value
+            .default_api_bindings
+            .iter()
+            .any(|bound| *bound.export == *object_key.name)
+    })
+}
+
+/// Finds the clusters whose type, or a type that it extends, matches `predicate`. Includes clusters
+/// whose type cannot be resolved, because the change may be what they are waiting for.
+fn clusters_with_type(
+    context: &ControllerContext,
+    predicate: impl Fn(&WorkspaceType) -> bool,
+) -> Vec<ObjectKey> {
+    let mut cache: HashMap<(TypeRef, Option<Box<str>>), bool> = HashMap::new();
     let mut found = Vec::new();
-    for (cluster, facts) in world.paths.clusters().all() {
-        let Some(kind) = &facts.kind else { continue };
-        let recorded = facts.type_cluster.as_deref();
-        let fits_type = || {
-            let closure = world.type_closure(kind, recorded);
-            closure.map_or(true, |closure| closure.iter().any(|kind| fits(kind)))
+    for (cluster, info) in context.paths.clusters().all() {
+        let Some(workspace_type) = &info.workspace_type else { continue };
+        let recorded = info.type_cluster.as_deref();
+        let type_matches = || {
+            let closure = context.type_closure(workspace_type, recorded);
+            closure.map_or(true, |closure| {
+                closure.iter().any(|workspace_type| predicate(workspace_type))
+            })
         };
-        if *known.entry((kind.clone(), recorded.map(Into::into))).or_insert_with(fits_type) {
-            found.push(of_cluster(&cluster));
+        if *cache
+            .entry((workspace_type.clone(), recorded.map(Into::into)))
+            .or_insert_with(type_matches)
+        {
+            found.push(cluster_key(&cluster));
         }
     }
     found
 }
 
-struct LogicalClusters(Arc<World>);
+struct LogicalClusters(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for LogicalClusters {
@@ -98,55 +129,74 @@ impl Reconciler for LogicalClusters {
         8
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        if world.paths.is_being_emptied(&at.cluster) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        if context.paths.is_being_emptied(&object_key.cluster) {
             return Ok(Next::Done);
         }
-        let Some(object) = world.logical_cluster(&at.cluster) else { return Ok(Next::Done) };
-        if at.cluster.is_system() && at.cluster != ClusterName::system(names::system::SHARD) {
-            return Ok(action::run(world, expel(world, &at.cluster, &object)).await?);
+        let Some(object) = context.logical_cluster(&object_key.cluster) else {
+            return Ok(Next::Done);
+        };
+        if object_key.cluster.is_system()
+            && object_key.cluster != ClusterName::system(names::system::SHARD)
+        {
+            return Ok(action::run(
+                context,
+                remove_from_system_cluster(context, &object_key.cluster, &object),
+            )
+            .await?);
         }
-        let entries = |table: Arc<fp_informer::Table>| world.in_cluster(&table, &at.cluster);
-        let namespaces: Vec<String> = entries(world.builtin("", "namespaces"))
+        let entries =
+            |table: Arc<fp_informer::Table>| context.in_cluster(&table, &object_key.cluster);
+        let namespaces: Vec<String> = entries(context.builtin_table("", "namespaces"))
             .iter()
             .map(|e| e.key.name.to_string())
             .collect();
-        let bindings: Vec<Object> =
-            entries(world.system(group::APIS, "apibindings")).iter().map(|e| e.object()).collect();
-        let admin = key(&at.cluster, WORKSPACE_ADMIN);
+        let bindings: Vec<Object> = entries(context.system_table(group::APIS, "apibindings"))
+            .iter()
+            .map(|e| e.object())
+            .collect();
+        let admin = key(&object_key.cluster, WORKSPACE_ADMIN);
         let now = time::now();
-        let age = seconds(&now) - since_secs(&object, "creationTimestamp");
-        let snapshot = Snapshot {
-            cluster: at.cluster.clone(),
+        let age = unix_secs(&now) - timestamp_secs(&object, "creationTimestamp");
+        let snapshot = LogicalClusterSnapshot {
+            cluster: object_key.cluster.clone(),
             object: &object,
-            shard_name: &world.config.shard_name,
-            external_url: &world.config.external_url,
+            shard_name: &context.config.shard_name,
+            external_url: &context.config.external_url,
             namespaces: &namespaces,
-            has_admin: world.builtin(group::RBAC, "clusterrolebindings").get(&admin).is_some(),
-            promised: promised(world, &object, &bindings),
+            has_admin: context
+                .builtin_table(group::RBAC, "clusterrolebindings")
+                .get(&admin)
+                .is_some(),
+            default_bindings: default_bindings(context, &object, &bindings),
             now: &now,
-            waited_long: age > PATIENCE.as_secs() as i64,
+            is_overdue: age > REPORT_DELAY.as_secs() as i64,
         };
-        let next = action::run(world, plan::plan(&snapshot)).await?;
-        if next == Next::Done && !snapshot.waited_long && !plan::initializers(&object).is_empty() {
-            return Ok(Next::After(PATIENCE * 2));
+        let next = action::run(context, plan::plan(&snapshot)).await?;
+        if next == Next::Done && !snapshot.is_overdue && !plan::initializers(&object).is_empty() {
+            return Ok(Next::After(REPORT_DELAY * 2));
         }
         Ok(next)
     }
 }
 
-/// Removes a LogicalCluster from a system cluster, and the user that it made an administrator
-/// there. Only users can have put it there, which older versions let them.
-fn expel(world: &World, cluster: &ClusterName, object: &Object) -> Plan {
-    tracing::warn!(%cluster, "a user has made this system cluster a workspace: taking it back");
+/// Deletes a LogicalCluster from a system cluster, along with the admin binding created for its
+/// owner. Older versions allowed users to create one there.
+fn remove_from_system_cluster(
+    context: &ControllerContext,
+    cluster: &ClusterName,
+    object: &Object,
+) -> Plan {
+    tracing::warn!(%cluster, "removing a LogicalCluster that a user created in this system cluster");
     let delete = |gvr: Gvr, name: &str, uid: &str| Action::Delete {
-        at: cluster_scoped(cluster, gvr),
+        target: cluster_scoped(cluster, gvr),
         name: name.to_owned(),
         uid: uid.to_owned(),
     };
-    let admin =
-        world.builtin(group::RBAC, "clusterrolebindings").get(&key(cluster, WORKSPACE_ADMIN));
+    let admin = context
+        .builtin_table(group::RBAC, "clusterrolebindings")
+        .get(&key(cluster, WORKSPACE_ADMIN));
     let admin = admin.map(|entry| {
         delete(gvr::rbac("clusterrolebindings"), WORKSPACE_ADMIN, entry.object().uid())
     });
@@ -154,18 +204,32 @@ fn expel(world: &World, cluster: &ClusterName, object: &Object) -> Plan {
     Plan::none().then(admin.into_iter().collect()).then(vec![own])
 }
 
-/// Whether an export is in the cluster to which its path led when the type was written.
-fn is_recorded(kind: &WorkspaceType, export: &ExportRef, cluster: &ClusterName) -> bool {
+/// Returns whether `cluster` is the one that the export's path resolved to when the type was
+/// written.
+fn matches_recorded_cluster(
+    workspace_type: &WorkspaceType,
+    export: &ExportRef,
+    cluster: &ClusterName,
+) -> bool {
     let key = references::key(&export.path, &export.export);
-    kind.value.recorded.exports.get(&key).is_none_or(|recorded| recorded == cluster.as_str())
+    workspace_type
+        .value
+        .recorded
+        .exports
+        .get(&key)
+        .is_none_or(|recorded| recorded == cluster.as_str())
 }
 
-/// The default bindings of the closure of the workspace's type.
-fn promised<'a>(world: &World, object: &Object, bindings: &'a [Object]) -> Option<Promised<'a>> {
-    let kind = TypeRef::parse(object.annotation(names::LOGICAL_CLUSTER_TYPE)?)?;
-    let closure = world.type_closure(&kind, object.annotation(names::TYPE_CLUSTER));
-    let wanted = closure.map(|closure| {
-        let of_type = |t: &Arc<WorkspaceType>| {
+/// Collects the default bindings of the workspace's type and all types that it extends.
+fn default_bindings<'a>(
+    context: &ControllerContext,
+    object: &Object,
+    bindings: &'a [Object],
+) -> Option<DefaultBindings<'a>> {
+    let workspace_type = TypeRef::parse(object.annotation(names::LOGICAL_CLUSTER_TYPE)?)?;
+    let closure = context.type_closure(&workspace_type, object.annotation(names::TYPE_CLUSTER));
+    let desired = closure.map(|closure| {
+        let bindings_of_type = |t: &Arc<WorkspaceType>| {
             let maintain = t.value.default_api_binding_lifecycle.as_deref() == Some("Maintain");
             let path_of = |e: &ExportRef| {
                 if e.path.is_empty() { t.cluster.to_string() } else { e.path.clone() }
@@ -173,17 +237,17 @@ fn promised<'a>(world: &World, object: &Object, bindings: &'a [Object]) -> Optio
             t.value
                 .default_api_bindings
                 .iter()
-                .map(|e| Wanted {
+                .map(|e| DesiredBinding {
                     export: ExportRef { path: path_of(e), export: e.export.clone() },
-                    object: world
+                    object: context
                         .export(&path_of(e), &e.export)
-                        .filter(|(cluster, _)| is_recorded(t, e, cluster))
+                        .filter(|(cluster, _)| matches_recorded_cluster(t, e, cluster))
                         .map(|(_, export)| export),
                     maintain,
                 })
                 .collect::<Vec<_>>()
         };
-        closure.iter().flat_map(of_type).collect()
+        closure.iter().flat_map(bindings_of_type).collect()
     });
-    Some(Promised { wanted, bindings })
+    Some(DefaultBindings { desired, bindings })
 }

@@ -1,4 +1,5 @@
-//! Empties a workspace that is being deleted, then lets its LogicalCluster go.
+//! Deletes the content of a terminating workspace, then removes the finalizer from its
+//! LogicalCluster.
 
 pub mod plan;
 
@@ -16,9 +17,9 @@ use fp_runtime::{Error, Next, Reconciler};
 use fp_schema::ResourceInfo;
 use futures_util::future::join_all;
 
-use crate::content::{self, Remaining};
-use crate::routes::{Controller, Keys, Route, deleting};
-use crate::world::{World, cluster_scoped, gvr, key};
+use crate::content::{self, RemainingContent};
+use crate::context::{ControllerContext, cluster_scoped, gvr, key};
+use crate::routes::{Controller, Keys, Route, key_if_deleting};
 use crate::{api_binding_deletion, namespace};
 
 pub const CONTROLLER: Controller = Controller {
@@ -26,30 +27,32 @@ pub const CONTROLLER: Controller = Controller {
     routes: &[Route {
         group: group::CORE,
         resource: "logicalclusters",
-        keys: Keys::Change(deleting),
+        keys: Keys::Change(key_if_deleting),
     }],
-    watch: Some(emptied),
-    make: |world| Arc::new(Deletion(world)),
+    watch: Some(on_content_deleted),
+    build: |context| Arc::new(Deletion(context)),
 };
 
-/// An object was removed from a workspace that is being deleted.
-fn emptied(world: &World, _: &TableId, change: &Change) -> Vec<ObjectKey> {
+/// Requeues a terminating workspace when one of its objects is removed.
+fn on_content_deleted(context: &ControllerContext, _: &TableId, change: &Change) -> Vec<ObjectKey> {
     let cluster = &change.entry.key.cluster;
-    if change.kind != ChangeKind::Deleted || !world.paths.is_being_emptied(cluster) {
+    if change.kind != ChangeKind::Deleted || !context.paths.is_being_emptied(cluster) {
         return Vec::new();
     }
     vec![key(cluster, names::LOGICAL_CLUSTER)]
 }
 
-struct Deletion(Arc<World>);
+struct Deletion(Arc<ControllerContext>);
 
-/// How many namespaces or bindings are deleted at the same time.
-const RELEASED_AT_ONCE: usize = 8;
-/// How many of them one pass deletes. Shutdown waits for running passes.
-const RELEASES_MAX: usize = 64 * RELEASED_AT_ONCE;
+/// The number of namespaces or bindings that are deleted concurrently.
+const CONCURRENT_DELETES: usize = 8;
+/// The maximum number of namespaces or bindings to delete in one reconcile. Shutdown waits for
+/// running reconciles.
+const DELETES_MAX: usize = 64 * CONCURRENT_DELETES;
 
-/// The order of deletion. Bindings come after the resources that they provide. Roles come last, so
-/// that users can still remove finalizers. `None` is the LogicalCluster, which stays.
+/// Returns the stage in which a resource is deleted. Bindings come after the resources that they
+/// provide. Roles come last, so that users can still remove finalizers. Returns `None` for the
+/// LogicalCluster, which is not deleted here.
 fn stage(info: &ResourceInfo) -> Option<usize> {
     match (&*info.gr.group, &*info.gr.resource) {
         (group::CORE, "logicalclusters") => None,
@@ -62,91 +65,93 @@ fn stage(info: &ResourceInfo) -> Option<usize> {
 impl Deletion {
     /// Deletes the content of a cluster, stage by stage. Returns what remains in the first stage
     /// that could not be completed.
-    async fn empty(&self, cluster: &ClusterName) -> Result<Remaining, Status> {
-        let served = self.0.served(cluster);
-        let mut left = Remaining::default();
-        for now in 0..=2 {
-            let is_due = |info: &&Arc<ResourceInfo>| !info.namespaced() && stage(info) == Some(now);
-            for info in served.iter().filter(is_due) {
-                left.merge(self.delete(cluster, info).await?);
+    async fn delete_content(&self, cluster: &ClusterName) -> Result<RemainingContent, Status> {
+        let served = self.0.served_resources(cluster);
+        let mut remaining = RemainingContent::default();
+        for current_stage in 0..=2 {
+            let in_stage = |info: &&Arc<ResourceInfo>| {
+                !info.namespaced() && stage(info) == Some(current_stage)
+            };
+            for info in served.iter().filter(in_stage) {
+                remaining.merge(self.delete(cluster, info).await?);
             }
-            if !left.is_empty() {
+            if !remaining.is_empty() {
                 break;
             }
         }
-        Ok(left)
+        Ok(remaining)
     }
 
     async fn delete(
         &self,
         cluster: &ClusterName,
         info: &Arc<ResourceInfo>,
-    ) -> Result<Remaining, Status> {
-        let world = &self.0;
+    ) -> Result<RemainingContent, Status> {
+        let context = &self.0;
         let is_namespace = match (&*info.gr.group, &*info.gr.resource) {
             ("", "namespaces") => true,
             (group::APIS, "apibindings") => false,
-            _ => return content::delete_all(world, info, cluster, None).await,
+            _ => return content::delete_all(context, info, cluster, None).await,
         };
-        let mut left = Remaining::default();
-        let entries = world.in_cluster(&world.table_of(info), cluster);
-        let (due, later) = entries.split_at(entries.len().min(RELEASES_MAX));
-        later.iter().for_each(|entry| left.add(info, entry));
-        for some in due.chunks(RELEASED_AT_ONCE) {
-            let releases = some.iter().map(|entry| async move {
+        let mut remaining = RemainingContent::default();
+        let entries = context.in_cluster(&context.table_of(info), cluster);
+        let (to_delete, later) = entries.split_at(entries.len().min(DELETES_MAX));
+        later.iter().for_each(|entry| remaining.add(info, entry));
+        for batch in to_delete.chunks(CONCURRENT_DELETES) {
+            let deletes = batch.iter().map(|entry| async move {
                 match is_namespace {
-                    true => release_namespace(world, info, entry).await,
-                    false => release_binding(world, info, entry).await,
+                    true => delete_namespace(context, info, entry).await,
+                    false => delete_binding(context, info, entry).await,
                 }
             });
-            for (entry, released) in some.iter().zip(join_all(releases).await) {
+            for (entry, released) in batch.iter().zip(join_all(deletes).await) {
                 match released {
-                    Ok(released) => left.merge(released),
-                    Err(refused) => left.refuse(info, entry, refused),
+                    Ok(released) => remaining.merge(released),
+                    Err(error) => remaining.add_failure(info, entry, error),
                 }
             }
-            left.has_deleted = true;
+            remaining.has_deleted = true;
         }
-        Ok(left)
+        Ok(remaining)
     }
 }
 
-/// Deletes a namespace and what is in it.
-async fn release_namespace(
-    world: &World,
+/// Deletes a namespace and its content.
+async fn delete_namespace(
+    context: &ControllerContext,
     info: &ResourceInfo,
     entry: &Entry,
-) -> Result<Remaining, Status> {
+) -> Result<RemainingContent, Status> {
     let cluster = &entry.key.cluster;
     let target = namespace::plan::target(cluster);
-    let Some(namespace) = content::delete_one(world, &target, entry).await? else {
-        return Ok(Remaining::default());
+    let Some(namespace) = content::delete_one(context, &target, entry).await? else {
+        return Ok(RemainingContent::default());
     };
-    let mut left = namespace::empty(world, cluster, &namespace).await?;
-    if !left.is_empty() || namespace::plan::is_held(&namespace) {
-        left.add(info, entry);
+    let mut remaining = namespace::delete_content(context, cluster, &namespace).await?;
+    if !remaining.is_empty() || namespace::plan::has_other_finalizers(&namespace) {
+        remaining.add(info, entry);
     }
-    Ok(left)
+    Ok(remaining)
 }
 
-/// Deletes a binding, when what it brought is gone.
-async fn release_binding(
-    world: &World,
+/// Deletes a binding. The objects of its resources must already be deleted.
+async fn delete_binding(
+    context: &ControllerContext,
     info: &ResourceInfo,
     entry: &Entry,
-) -> Result<Remaining, Status> {
-    let mut left = Remaining::default();
+) -> Result<RemainingContent, Status> {
+    let mut remaining = RemainingContent::default();
     let target = cluster_scoped(&entry.key.cluster, gvr::api_bindings());
-    if let Some(binding) = content::delete_one(world, &target, entry).await? {
+    if let Some(binding) = content::delete_one(context, &target, entry).await? {
         let released = api_binding_deletion::without_finalizer(&binding);
         if !released.finalizers().is_empty() {
-            left.add(info, entry);
+            remaining.add(info, entry);
         }
         if released != binding {
-            world.update(&target, released).await?;
+            context.update(&target, released).await?;
         }
     }
-    Ok(left)
+    Ok(remaining)
 }
 
 #[async_trait]
@@ -159,45 +164,52 @@ impl Reconciler for Deletion {
         10
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        let Some(object) = world.logical_cluster(&at.cluster) else { return Ok(Next::Done) };
-        if !plan::is_due(&object) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        let Some(object) = context.logical_cluster(&object_key.cluster) else {
+            return Ok(Next::Done);
+        };
+        if !plan::should_delete_content(&object) {
             return Ok(Next::Done);
         }
         // Never delete the content of the server's own clusters.
-        if at.cluster == ClusterName::root() {
+        if object_key.cluster == ClusterName::root() {
             return Ok(Next::Done);
         }
-        if at.cluster.is_system() {
+        if object_key.cluster.is_system() {
             let mut released = object.clone();
             released.remove_at(&["metadata", "finalizers"]);
-            world.update(&plan::target(&at.cluster), released).await?;
+            context.update(&plan::target(&object_key.cluster), released).await?;
             return Ok(Next::Done);
         }
         // Wait for the phase that makes the other controllers ignore this workspace.
         if Phase::of(&object) != Phase::Deleting {
             return Ok(Next::Done);
         }
-        let left = self.empty(&at.cluster).await?;
-        let target = plan::target(&at.cluster);
-        if !left.is_empty() {
+        let remaining = self.delete_content(&object_key.cluster).await?;
+        let target = plan::target(&object_key.cluster);
+        if !remaining.is_empty() {
             let now = time::now();
-            let told = left.waits_long(&now).then(|| plan::tell(&object, &left, &now)).flatten();
-            if let Some(told) = told {
-                world.update_status(&target, told).await?;
+            let updated = remaining
+                .is_overdue(&now)
+                .then(|| plan::with_remaining_condition(&object, &remaining, &now))
+                .flatten();
+            if let Some(updated) = updated {
+                context.update_status(&target, updated).await?;
             }
-            left.check()?;
+            remaining.check()?;
             return Ok(Next::Later);
         }
-        // Look again for objects created meanwhile. Once there are none, purge those that cannot be
-        // read or whose namespace or definition is gone.
-        if left.has_deleted || world.client.purge(&at.cluster, &target.gvr.gr()).await? > 0 {
+        // Check again for objects created in the meantime. Once there are none, purge the objects
+        // that are unreadable or whose namespace or definition no longer exists.
+        if remaining.has_deleted
+            || context.client.purge(&object_key.cluster, &target.gvr.gr()).await? > 0
+        {
             return Ok(Next::Later);
         }
         let mut emptied = object.clone();
         emptied.remove_finalizer(names::LOGICAL_CLUSTER_DELETION_FINALIZER);
-        world.update(&target, emptied).await?;
+        context.update(&target, emptied).await?;
         Ok(Next::Done)
     }
 }

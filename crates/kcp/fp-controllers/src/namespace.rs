@@ -1,4 +1,5 @@
-//! Empties a namespace that is being deleted, then lets it go (kube's namespace controller).
+//! Deletes the content of a terminating namespace, then finalizes it (Kubernetes' namespace
+//! controller).
 
 pub mod plan;
 
@@ -13,48 +14,49 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_runtime::{Error, Next, Reconciler};
 
-use crate::content::{self, Remaining};
-use crate::routes::{Controller, Keys, Route, deleting};
-use crate::world::{World, key};
+use crate::content::{self, RemainingContent};
+use crate::context::{ControllerContext, key};
+use crate::routes::{Controller, Keys, Route, key_if_deleting};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kube-namespace-controller",
-    routes: &[Route { group: "", resource: "namespaces", keys: Keys::Change(deleting) }],
-    watch: Some(emptied),
-    make: |world| Arc::new(Namespaces(world)),
+    routes: &[Route { group: "", resource: "namespaces", keys: Keys::Change(key_if_deleting) }],
+    watch: Some(on_content_deleted),
+    build: |context| Arc::new(Namespaces(context)),
 };
 
-/// An object was removed from a namespace that is being deleted.
-fn emptied(world: &World, _: &TableId, change: &Change) -> Vec<ObjectKey> {
+/// Requeues a terminating namespace when one of its objects is removed.
+fn on_content_deleted(context: &ControllerContext, _: &TableId, change: &Change) -> Vec<ObjectKey> {
     let ObjectKey { cluster, namespace, .. } = &change.entry.key;
     if change.kind != ChangeKind::Deleted || namespace.is_empty() {
         return Vec::new();
     }
-    let at = key(cluster, namespace);
-    let found = world.builtin("", "namespaces").get(&at).filter(|found| found.deleting);
-    found.map(|_| at).into_iter().collect()
+    let object_key = key(cluster, namespace);
+    let found =
+        context.builtin_table("", "namespaces").get(&object_key).filter(|found| found.deleting);
+    found.map(|_| object_key).into_iter().collect()
 }
 
-/// Deletes what is in a namespace that is being deleted, then removes our finalizer. Returns what
-/// is left.
-pub async fn empty(
-    world: &World,
+/// Deletes the content of a terminating namespace, and removes our finalizer once it is empty.
+/// Returns the remaining content.
+pub async fn delete_content(
+    context: &ControllerContext,
     cluster: &ClusterName,
     namespace: &Object,
-) -> Result<Remaining, Status> {
-    let mut left = Remaining::default();
-    for info in world.served(cluster).iter().filter(|info| info.namespaced()) {
-        left.merge(content::delete_all(world, info, cluster, Some(namespace.name())).await?);
+) -> Result<RemainingContent, Status> {
+    let mut remaining = RemainingContent::default();
+    for info in context.served_resources(cluster).iter().filter(|info| info.namespaced()) {
+        remaining.merge(content::delete_all(context, info, cluster, Some(namespace.name())).await?);
     }
-    if let Some(told) = plan::conditions(namespace, &left, &time::now()) {
-        world.update_status(&plan::target(cluster), told).await?;
-    } else if left.is_empty() {
-        world.finalize_namespace(cluster, plan::without_finalizer(namespace)).await?;
+    if let Some(updated) = plan::with_remaining_conditions(namespace, &remaining, &time::now()) {
+        context.update_status(&plan::target(cluster), updated).await?;
+    } else if remaining.is_empty() {
+        context.finalize_namespace(cluster, plan::without_finalizer(namespace)).await?;
     }
-    Ok(left)
+    Ok(remaining)
 }
 
-struct Namespaces(Arc<World>);
+struct Namespaces(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for Namespaces {
@@ -66,14 +68,18 @@ impl Reconciler for Namespaces {
         4
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        let Some(entry) = world.builtin("", "namespaces").get(at) else { return Ok(Next::Done) };
-        // The workspace's own deletion also deletes its namespaces.
-        if !entry.deleting || world.paths.is_being_emptied(&at.cluster) {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        let Some(entry) = context.builtin_table("", "namespaces").get(object_key) else {
+            return Ok(Next::Done);
+        };
+        // The namespaces of a terminating workspace are handled by the workspace deletion
+        // controller.
+        if !entry.deleting || context.paths.is_being_emptied(&object_key.cluster) {
             return Ok(Next::Done);
         }
-        let left = empty(world, &at.cluster, &entry.object()).await?.check()?;
-        Ok(if left.is_empty() { Next::Done } else { Next::Later })
+        let remaining =
+            delete_content(context, &object_key.cluster, &entry.object()).await?.check()?;
+        Ok(if remaining.is_empty() { Next::Done } else { Next::Later })
     }
 }

@@ -1,4 +1,4 @@
-//! The ServiceAccount `default` and the root CA bundle of every namespace
+//! Creates the `default` ServiceAccount and the root CA bundle in every namespace
 //! (kube-controller-manager's service account and root CA publishing controllers).
 
 pub mod plan;
@@ -10,31 +10,35 @@ use fp_informer::{Change, ObjectKey};
 use fp_runtime::{Error, Next, Reconciler};
 
 use crate::action;
+use crate::context::{ControllerContext, key};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, key};
-use plan::{ROOT_CA, SERVICE_ACCOUNT, Snapshot};
+use plan::{NamespaceSnapshot, ROOT_CA, SERVICE_ACCOUNT};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kube-namespace-defaults-controller",
     routes: &[
         Route { group: "", resource: "namespaces", keys: Keys::Own },
-        Route { group: "", resource: "serviceaccounts", keys: Keys::Change(of_namespace) },
-        Route { group: "", resource: "configmaps", keys: Keys::Change(of_namespace) },
+        Route {
+            group: "",
+            resource: "serviceaccounts",
+            keys: Keys::Change(keys_for_default_object),
+        },
+        Route { group: "", resource: "configmaps", keys: Keys::Change(keys_for_default_object) },
     ],
     watch: None,
-    make: |world| Arc::new(NamespaceDefaults(world)),
+    build: |context| Arc::new(NamespaceDefaults(context)),
 };
 
-fn of_namespace(change: &Change) -> Vec<ObjectKey> {
-    let at = &change.entry.key;
-    if [SERVICE_ACCOUNT, ROOT_CA].contains(&&*at.name) {
-        vec![key(&at.cluster, &at.namespace)]
+fn keys_for_default_object(change: &Change) -> Vec<ObjectKey> {
+    let object_key = &change.entry.key;
+    if [SERVICE_ACCOUNT, ROOT_CA].contains(&&*object_key.name) {
+        vec![key(&object_key.cluster, &object_key.namespace)]
     } else {
         Vec::new()
     }
 }
 
-struct NamespaceDefaults(Arc<World>);
+struct NamespaceDefaults(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for NamespaceDefaults {
@@ -46,27 +50,30 @@ impl Reconciler for NamespaceDefaults {
         4
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        let Some(namespace) = world.builtin("", "namespaces").get(at) else {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        let Some(namespace) = context.builtin_table("", "namespaces").get(object_key) else {
             return Ok(Next::Done);
         };
-        let inside = |name: &str| ObjectKey {
-            cluster: at.cluster.clone(),
-            namespace: at.name.clone(),
+        let key_in_namespace = |name: &str| ObjectKey {
+            cluster: object_key.cluster.clone(),
+            namespace: object_key.name.clone(),
             name: name.into(),
         };
-        let plan = plan::plan(&Snapshot {
-            cluster: &at.cluster,
-            namespace: &at.name,
+        let plan = plan::plan(&NamespaceSnapshot {
+            cluster: &object_key.cluster,
+            namespace: &object_key.name,
             deleting: namespace.deleting,
-            has_service_account: world
-                .builtin("", "serviceaccounts")
-                .get(&inside(SERVICE_ACCOUNT))
+            has_service_account: context
+                .builtin_table("", "serviceaccounts")
+                .get(&key_in_namespace(SERVICE_ACCOUNT))
                 .is_some(),
-            root_ca: world.builtin("", "configmaps").get(&inside(ROOT_CA)).map(|e| e.object()),
-            ca_pem: &world.config.root_ca_pem,
+            root_ca: context
+                .builtin_table("", "configmaps")
+                .get(&key_in_namespace(ROOT_CA))
+                .map(|e| e.object()),
+            ca_pem: &context.config.root_ca_pem,
         });
-        Ok(action::run(world, plan).await?)
+        Ok(action::run(context, plan).await?)
     }
 }

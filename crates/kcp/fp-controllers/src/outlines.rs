@@ -1,4 +1,4 @@
-//! Definitions without their schemas, parsed once.
+//! A cache of outlines: parsed exports and definitions with their schemas removed.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,15 +8,16 @@ use fp_informer::{Entry, ObjectKey};
 use fp_object::{Object, Value};
 use parking_lot::Mutex;
 
-/// How much JSON the kept outlines have. Parsed, it takes about twenty times as much memory.
-const KEPT_BYTES_MAX: usize = 8 << 20;
+/// The maximum total JSON size of the cached outlines. They use about twenty times as much memory
+/// when parsed.
+const CACHE_BYTES_MAX: usize = 8 << 20;
 
-/// The newest outline of each object.
+/// Caches the latest outline of each object.
 #[derive(Default)]
-pub struct Outlines(Mutex<Kept>);
+pub struct OutlineCache(Mutex<State>);
 
 #[derive(Default)]
-struct Kept {
+struct State {
     outlines: HashMap<ObjectKey, Outline>,
     bytes: usize,
 }
@@ -27,27 +28,27 @@ struct Outline {
     bytes: usize,
 }
 
-impl Outlines {
-    /// An export or a definition (APIResourceSchema, CRD), without schemas: every binding of every
-    /// workspace looks at the same few.
-    pub fn of(&self, entry: &Entry) -> Arc<Object> {
-        let known = |kept: &Kept| {
-            let known = kept.outlines.get(&entry.key)?;
-            (known.revision == entry.revision).then(|| known.object.clone())
+impl OutlineCache {
+    /// Returns an APIExport, APIResourceSchema or CRD without its schemas. The result is cached,
+    /// because the bindings of all workspaces read the same few objects.
+    pub fn get(&self, entry: &Entry) -> Arc<Object> {
+        let cached = |state: &State| {
+            let cached = state.outlines.get(&entry.key)?;
+            (cached.revision == entry.revision).then(|| cached.object.clone())
         };
-        if let Some(known) = known(&self.0.lock()) {
-            return known;
+        if let Some(cached) = cached(&self.0.lock()) {
+            return cached;
         }
         let object = Arc::new(without_schemas(entry.object()));
-        let bytes = fp_object::json::length(&*object);
+        let bytes = fp_object::json::encoded_len(&*object);
         let outline = Outline { revision: entry.revision, object: object.clone(), bytes };
-        let mut kept = self.0.lock();
-        if kept.bytes + bytes > KEPT_BYTES_MAX {
-            *kept = Kept::default();
+        let mut state = self.0.lock();
+        if state.bytes + bytes > CACHE_BYTES_MAX {
+            *state = State::default();
         }
-        kept.bytes += bytes;
-        let old = kept.outlines.insert(entry.key.clone(), outline);
-        kept.bytes -= old.map_or(0, |old| old.bytes);
+        state.bytes += bytes;
+        let old = state.outlines.insert(entry.key.clone(), outline);
+        state.bytes -= old.map_or(0, |old| old.bytes);
         object
     }
 }

@@ -1,4 +1,4 @@
-//! From a change of an object to the keys of a controller.
+//! Routes object changes to the controllers' queues.
 
 use std::sync::Arc;
 
@@ -7,88 +7,93 @@ use fp_informer::{Change, Informer, ObjectKey, TableId};
 use fp_runtime::{Queue, Reconciler, Runner};
 use tokio::task::{JoinHandle, yield_now};
 
-use crate::world::World;
+use crate::context::ControllerContext;
 
-/// A change that concerns more keys than these (a shard has another URL, and each workspace bears
-/// it) is worked off as a backlog: what changes on its own does not wait behind them all.
-const KEYS_AT_ONCE: usize = 16;
-/// How many objects controllers that start are told of at once. Writes wait meanwhile.
-const ENTRIES_AT_ONCE: usize = 500;
+/// A change that affects more keys than this goes to the backlog, so that other changes do not wait
+/// behind it. For example, a new shard URL affects every workspace.
+const FAN_OUT_MAX: usize = 16;
+/// The number of existing objects queued per batch at startup. Writes are blocked during each
+/// batch.
+const STARTUP_BATCH_SIZE: usize = 500;
 
-/// Which changes wake a controller. The table is named without its segment: exports of one
-/// resource under other identities come too, and the controller looks its own up.
+/// A resource whose changes trigger a controller. The segment is ignored, so the route also matches
+/// the same resource under other export identities. The controller looks objects up in the table
+/// that it needs.
 pub struct Route {
     pub group: &'static str,
     pub resource: &'static str,
     pub keys: Keys,
 }
 
-/// How a changed object becomes keys.
+/// The mapping from a changed object to queue keys.
 pub enum Keys {
-    /// The object itself.
+    /// Uses the key of the object itself.
     Own,
-    /// From the change alone, cheaply: this runs in the informer's feed.
+    /// Derives the keys from the change alone. This must be cheap, because it runs in an informer
+    /// observer.
     Change(fn(&Change) -> Vec<ObjectKey>),
-    /// By looking things up, in a worker of its own.
-    Lookup(fn(&World, &ObjectKey) -> Vec<ObjectKey>),
+    /// Looks up other objects to find the keys. This runs in a separate worker.
+    Lookup(fn(&ControllerContext, &ObjectKey) -> Vec<ObjectKey>),
 }
 
-/// From a change of anything to the keys of a controller.
-pub type Watch = fn(&World, &TableId, &Change) -> Vec<ObjectKey>;
+/// Maps a change of any resource to a controller's keys.
+pub type Watch = fn(&ControllerContext, &TableId, &Change) -> Vec<ObjectKey>;
 
-/// The object itself, if it is being deleted.
-pub fn deleting(change: &Change) -> Vec<ObjectKey> {
+/// Returns the object's own key if it is being deleted.
+pub fn key_if_deleting(change: &Change) -> Vec<ObjectKey> {
     if change.entry.deleting { vec![change.entry.key.clone()] } else { Vec::new() }
 }
 
-/// A controller: its name, what wakes it, and how it is made.
+/// A controller's name, triggers and constructor.
 pub struct Controller {
     pub name: &'static str,
     pub routes: &'static [Route],
-    /// Sees the changes of all resources, cheaply: this runs in the informer's feed.
+    /// Receives the changes of all resources. This must be cheap, because it runs in an informer
+    /// observer.
     pub watch: Option<Watch>,
-    pub make: fn(Arc<World>) -> Arc<dyn Reconciler>,
+    pub build: fn(Arc<ControllerContext>) -> Arc<dyn Reconciler>,
 }
 
-/// Controllers that run.
-pub struct Running {
+/// A handle to the running controllers.
+pub struct RunningControllers {
     runner: Runner,
     informer: Arc<Informer>,
     follower: u64,
-    /// Queues what existed before.
+    /// The task that queues the objects that existed at startup.
     existing: JoinHandle<()>,
 }
 
-impl Running {
-    /// Waits until a worker has ended, which none does before [`Running::stop`] unless something is
-    /// broken.
-    pub async fn ended(&mut self) {
-        self.runner.ended().await;
+impl RunningControllers {
+    /// Waits until a worker exits. Before [`RunningControllers::stop`], this only happens on a
+    /// failure.
+    pub async fn wait_for_exit(&mut self) {
+        self.runner.wait_for_exit().await;
     }
 
-    /// Feeds them no more, lets passes that run finish, and returns when all have.
+    /// Stops queueing keys and waits for running reconciles to finish.
     pub async fn stop(self) {
         self.existing.abort();
-        // It ends at its next pause, and must not touch the index of controllers that start later.
+        // The task only stops at its next yield. Wait for that, so that it cannot modify the index
+        // after the controllers restart.
         let _ = self.existing.await;
         self.informer.unfollow(self.follower);
         self.runner.stop().await;
     }
 }
 
-/// Starts controllers: their workers, and what feeds them. What exists already they are told in the
-/// background.
+/// Starts the controllers' workers and subscribes them to the informer. Existing objects are queued
+/// in the background.
 pub fn start(
     controllers: &'static [Controller],
-    world: &Arc<World>,
+    context: &Arc<ControllerContext>,
     informer: &Arc<Informer>,
-) -> Running {
+) -> RunningControllers {
     let mut runner = Runner::default();
-    let mut feeds = Feeds { world: world.clone(), routes: Vec::new(), watches: Vec::new() };
-    world.owners.clear();
+    let mut feeds = Feeds { context: context.clone(), routes: Vec::new(), watches: Vec::new() };
+    context.owners.clear();
     for controller in controllers {
         let queue = runner.queue(controller.name);
-        runner.start((controller.make)(world.clone()), queue.clone());
+        runner.start((controller.build)(context.clone()), queue.clone());
         feeds.watches.extend(controller.watch.map(|watch| (watch, queue.clone())));
         for route in controller.routes {
             let feed = match route.keys {
@@ -97,7 +102,7 @@ pub fn start(
                     let inbox = runner.queue(&format!("{}/{}", controller.name, route.resource));
                     let mapper = Mapper {
                         name: controller.name,
-                        world: world.clone(),
+                        context: context.clone(),
                         lookup,
                         inbox: inbox.clone(),
                         out: queue.clone(),
@@ -113,60 +118,64 @@ pub fn start(
     let follower = {
         let feeds = feeds.clone();
         informer.follow(Arc::new(move |table: &TableId, change: &Change| {
-            feeds.routes_of(table).for_each(|route| tell(route, change, None));
+            feeds.routes_of(table).for_each(|route| enqueue_change(route, change, None));
             feeds.watch(table, change, |queue, key| queue.add(key));
         }))
     };
     let existing = tokio::spawn(enqueue_existing(feeds, informer.clone()));
-    Running { runner, informer: informer.clone(), follower, existing }
+    RunningControllers { runner, informer: informer.clone(), follower, existing }
 }
 
-/// A route and the queue that it leads to.
+/// A route and its destination queue.
 type Feed = (&'static Route, Arc<Queue>);
 
-/// What feeds the controllers' queues.
+/// The routes and watches of all controllers, with their queues.
 struct Feeds {
-    world: Arc<World>,
+    context: Arc<ControllerContext>,
     routes: Vec<Feed>,
     watches: Vec<(Watch, Arc<Queue>)>,
 }
 
 impl Feeds {
     fn routes_of(&self, table: &TableId) -> impl Iterator<Item = &Feed> {
-        let is_of = |route: &Route| {
+        let matches_table = |route: &Route| {
             *route.resource == *table.gr.resource && *route.group == *table.gr.group
         };
-        self.routes.iter().filter(move |(route, _)| is_of(route))
+        self.routes.iter().filter(move |(route, _)| matches_table(route))
     }
 
     fn watch(&self, table: &TableId, change: &Change, mut add: impl FnMut(&Arc<Queue>, ObjectKey)) {
         for (watch, queue) in &self.watches {
-            watch(&self.world, table, change).into_iter().for_each(|key| add(queue, key));
+            watch(&self.context, table, change).into_iter().for_each(|key| add(queue, key));
         }
     }
 }
 
-/// `written` is given for what is of the backlog.
-fn tell((route, queue): &Feed, change: &Change, written: Option<Revision>) {
+/// Queues the keys for a change. If `backlog_revision` is set, they go to the backlog.
+fn enqueue_change((route, queue): &Feed, change: &Change, backlog_revision: Option<Revision>) {
     match route.keys {
-        Keys::Own | Keys::Lookup(_) => add(queue, change.entry.key.clone(), written),
-        Keys::Change(keys) => keys(change).into_iter().for_each(|key| add(queue, key, written)),
+        Keys::Own | Keys::Lookup(_) => add(queue, change.entry.key.clone(), backlog_revision),
+        Keys::Change(keys) => {
+            keys(change).into_iter().for_each(|key| add(queue, key, backlog_revision))
+        }
     }
 }
 
 /// Adds all existing objects to the backlogs.
 async fn enqueue_existing(feeds: Arc<Feeds>, informer: Arc<Informer>) {
-    // Whoever watches all resources can do nothing before it has seen them all.
+    // A controller that watches all resources cannot act until it has seen every object.
     let mut watched = Vec::new();
     for table in informer.tables() {
         let routes: Vec<&Feed> = feeds.routes_of(table.id()).collect();
         let mut last = None;
         loop {
-            last = informer.visit(&table, last.as_ref(), ENTRIES_AT_ONCE, |change| {
-                let written = change.revision();
-                routes.iter().for_each(|route| tell(route, change, Some(written)));
+            last = informer.visit(&table, last.as_ref(), STARTUP_BATCH_SIZE, |change| {
+                let backlog_revision = change.revision();
+                routes
+                    .iter()
+                    .for_each(|route| enqueue_change(route, change, Some(backlog_revision)));
                 feeds.watch(table.id(), change, |queue, key| {
-                    watched.push((queue.clone(), key, written));
+                    watched.push((queue.clone(), key, backlog_revision));
                 });
             });
             if last.is_none() {
@@ -175,23 +184,25 @@ async fn enqueue_existing(feeds: Arc<Feeds>, informer: Arc<Informer>) {
             yield_now().await;
         }
     }
-    feeds.world.owners.set_complete();
-    watched.into_iter().for_each(|(queue, key, written)| queue.add_behind(key, written));
+    feeds.context.owners.set_complete();
+    watched
+        .into_iter()
+        .for_each(|(queue, key, backlog_revision)| queue.add_to_backlog(key, backlog_revision));
 }
 
-/// `written` is given for what is of the backlog.
-fn add(queue: &Queue, key: ObjectKey, written: Option<Revision>) {
-    match written {
-        Some(written) => queue.add_behind(key, written),
+/// Queues a key. If `backlog_revision` is set, it goes to the backlog.
+fn add(queue: &Queue, key: ObjectKey, backlog_revision: Option<Revision>) {
+    match backlog_revision {
+        Some(backlog_revision) => queue.add_to_backlog(key, backlog_revision),
         None => queue.add(key),
     }
 }
 
-/// Turns keys of one resource into keys of a controller.
+/// A worker that maps the keys of a changed resource to a controller's keys.
 struct Mapper {
     name: &'static str,
-    world: Arc<World>,
-    lookup: fn(&World, &ObjectKey) -> Vec<ObjectKey>,
+    context: Arc<ControllerContext>,
+    lookup: fn(&ControllerContext, &ObjectKey) -> Vec<ObjectKey>,
     inbox: Arc<Queue>,
     out: Arc<Queue>,
 }
@@ -207,12 +218,12 @@ impl Reconciler for Mapper {
     }
 
     async fn reconcile(&self, key: &ObjectKey) -> Result<fp_runtime::Next, fp_runtime::Error> {
-        let keys = (self.lookup)(&self.world, key);
-        let many = (keys.len() > KEYS_AT_ONCE).then_some(Revision::ZERO);
-        let written = self.inbox.behind(key);
-        for to in keys {
-            let many = many.filter(|_| to != *key);
-            add(&self.out, to, written.or(many));
+        let keys = (self.lookup)(&self.context, key);
+        let fan_out_revision = (keys.len() > FAN_OUT_MAX).then_some(Revision::ZERO);
+        let backlog_revision = self.inbox.backlog_revision(key);
+        for target in keys {
+            let fan_out_revision = fan_out_revision.filter(|_| target != *key);
+            add(&self.out, target, backlog_revision.or(fan_out_revision));
         }
         Ok(fp_runtime::Next::Done)
     }

@@ -1,4 +1,4 @@
-//! The controllers, one row each.
+//! The list of all controllers.
 
 use crate::routes::Controller;
 use crate::{
@@ -29,19 +29,19 @@ pub const CONTROLLERS: &[Controller] = &[
 
 #[cfg(test)]
 mod tests {
-    use fp_kcp::trusted::{Key, RULES};
+    use fp_kcp::trusted::{RULES, TrustedKey};
 
     use super::*;
 
-    /// What a controller of kcp's kinds reads has rules about who may write it.
+    /// Every kcp resource that a controller reads must have a rule for who may write it.
     #[test]
     fn every_kind_has_rules() {
         let routes = CONTROLLERS.iter().flat_map(|controller| controller.routes);
         for route in routes.filter(|route| route.group.ends_with(".kcp.io")) {
-            let is_its = |key| matches!(key, Key::Field(["spec"]));
+            let is_spec = |key| matches!(key, TrustedKey::Field(["spec"]));
             let found =
-                RULES.iter().any(|r| r.is_for(route.group, route.resource) && is_its(r.key));
-            assert!(found, "{}.{} is missing in fp_kcp::trusted", route.resource, route.group);
+                RULES.iter().any(|r| r.applies_to(route.group, route.resource) && is_spec(r.key));
+            assert!(found, "{}.{} is missing from fp_kcp::trusted", route.resource, route.group);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The Workspace controller: schedules a workspace, follows its LogicalCluster, ends it.
+//! The Workspace controller. Schedules a workspace, mirrors the state of its LogicalCluster, and
+//! deletes the LogicalCluster when the workspace is deleted.
 
 pub mod plan;
 mod repair;
@@ -19,12 +20,12 @@ use fp_object::selector::LabelSelector;
 use fp_runtime::{Error, Next, Reconciler};
 use parking_lot::Mutex;
 
-use self::snapshot::{ShardView, Snapshot, TypeView};
+use self::snapshot::{ShardView, TypeView, WorkspaceSnapshot};
 use crate::action;
+use crate::context::{ControllerContext, key, timestamp_secs, unix_secs};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, key, seconds, since_secs};
 
-/// How many reports to administrators one start makes.
+/// The maximum number of tampering warnings logged per controller start.
 const REPORTS_MAX: usize = 1000;
 
 pub const CONTROLLER: Controller = Controller {
@@ -34,43 +35,47 @@ pub const CONTROLLER: Controller = Controller {
         Route {
             group: group::CORE,
             resource: "logicalclusters",
-            keys: Keys::Change(of_logical_cluster),
+            keys: Keys::Change(owning_workspace),
         },
-        Route { group: group::CORE, resource: "shards", keys: Keys::Lookup(all) },
+        Route { group: group::CORE, resource: "shards", keys: Keys::Lookup(all_workspaces) },
     ],
     watch: None,
-    make: |world| Arc::new(Workspaces { world, reported: Mutex::default() }),
+    build: |context| Arc::new(Workspaces { context, reported: Mutex::default() }),
 };
 
-/// The Workspace that owns a LogicalCluster.
-fn of_logical_cluster(change: &Change) -> Vec<ObjectKey> {
-    let spec: LogicalClusterSpec = api::part(&change.entry.pick(&[&["spec", "owner"]]), "spec");
+/// Returns the key of the Workspace that owns a LogicalCluster.
+fn owning_workspace(change: &Change) -> Vec<ObjectKey> {
+    let spec: LogicalClusterSpec =
+        api::parse_field(&change.entry.pick(&[&["spec", "owner"]]), "spec");
     let owner = spec.owner.filter(|o| o.resource == "workspaces");
     let workspace = owner.and_then(|o| Some(key(&ClusterName::parse(&o.cluster).ok()?, &o.name)));
     workspace.into_iter().collect()
 }
 
-/// Shards are few and change seldom; any Workspace may wait for one.
-fn all(world: &World, _: &ObjectKey) -> Vec<ObjectKey> {
-    let Some(table) = world.workspaces() else { return Vec::new() };
-    world.everywhere(&table).iter().map(|e| e.key.clone()).collect()
+/// Returns all Workspaces, since any of them may be waiting for a shard. Shards are few and rarely
+/// change.
+fn all_workspaces(context: &ControllerContext, _: &ObjectKey) -> Vec<ObjectKey> {
+    let Some(table) = context.workspaces() else { return Vec::new() };
+    context.in_all_clusters(&table).iter().map(|e| e.key.clone()).collect()
 }
 
 struct Workspaces {
-    world: Arc<World>,
-    /// What has been reported to administrators since the controller started.
+    context: Arc<ControllerContext>,
+    /// The warnings logged since the controller started.
     reported: Mutex<HashSet<(ObjectKey, String)>>,
 }
 
 impl Workspaces {
-    fn report(&self, at: &ObjectKey, doubt: String) {
+    fn report(&self, object_key: &ObjectKey, warning: String) {
         let mut reported = self.reported.lock();
-        if reported.len() >= REPORTS_MAX || reported.contains(&(at.clone(), doubt.clone())) {
+        if reported.len() >= REPORTS_MAX
+            || reported.contains(&(object_key.clone(), warning.clone()))
+        {
             return;
         }
-        let (parent, workspace) = (&at.cluster, &at.name);
-        tracing::warn!(%parent, %workspace, "an administrator should look at this: {doubt}");
-        reported.insert((at.clone(), doubt));
+        let (parent, workspace) = (&object_key.cluster, &object_key.name);
+        tracing::warn!(%parent, %workspace, "an administrator should look at this: {warning}");
+        reported.insert((object_key.clone(), warning));
     }
 }
 
@@ -84,49 +89,53 @@ impl Reconciler for Workspaces {
         8
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.world;
-        let Some(entry) = world.workspaces().and_then(|t| t.get(at)) else { return Ok(Next::Done) };
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.context;
+        let Some(entry) = context.workspaces().and_then(|t| t.get(object_key)) else {
+            return Ok(Next::Done);
+        };
         let workspace = entry.object();
-        let spec: WorkspaceSpec = api::part(&workspace, "spec");
-        let found = api::assigned_cluster(&workspace).and_then(|name| world.logical_cluster(&name));
-        let child = found.as_ref().filter(|child| plan::owns(&at.cluster, &workspace, child));
-        let shards = shards(world);
+        let spec: WorkspaceSpec = api::parse_field(&workspace, "spec");
+        let found =
+            api::assigned_cluster(&workspace).and_then(|name| context.logical_cluster(&name));
+        let child =
+            found.as_ref().filter(|child| plan::owns(&object_key.cluster, &workspace, child));
+        let shards = shards(context);
         let candidates: Vec<ShardView> = shards
             .iter()
-            .filter(|(s, schedulable)| *schedulable && selected(&spec, s))
+            .filter(|(s, schedulable)| *schedulable && matches_location(&spec, s))
             .map(|(s, _)| s.clone())
             .collect();
         let chosen = workspace.annotation(names::SHARD);
         let now = time::now();
-        let parent_path = world.paths.path(&at.cluster);
-        let snapshot = Snapshot {
+        let parent_path = context.paths.path(&object_key.cluster);
+        let snapshot = WorkspaceSnapshot {
             workspace: &workspace,
-            cluster: at.cluster.clone(),
+            cluster: object_key.cluster.clone(),
             parent_path: parent_path.as_deref(),
             child,
             is_taken: found.is_some() && child.is_none(),
             candidates: &candidates,
             shard: shards.iter().map(|(s, _)| s).find(|s| Some(s.name.as_str()) == chosen),
-            kind: kind(world, &spec, workspace.annotation(names::TYPE_CLUSTER)),
+            workspace_type: resolve_type(context, &spec, workspace.annotation(names::TYPE_CLUSTER)),
             fresh_name: hash::random_cluster_name(),
-            dice: fastrand::usize(..),
+            shard_choice: fastrand::usize(..),
             now: &now,
-            now_secs: seconds(&now),
-            since_secs: since_secs(&workspace, "creationTimestamp"),
+            now_secs: unix_secs(&now),
+            created_secs: timestamp_secs(&workspace, "creationTimestamp"),
         };
-        for doubt in repair::doubts(&snapshot) {
-            self.report(at, doubt);
+        for warning in repair::tampering_warnings(&snapshot) {
+            self.report(object_key, warning);
         }
-        Ok(action::run(world, plan::plan(&snapshot)).await?)
+        Ok(action::run(context, plan::plan(&snapshot)).await?)
     }
 }
 
-/// Every Shard, and whether workspaces may be put on it.
-fn shards(world: &World) -> Vec<(ShardView, bool)> {
+/// Returns every Shard and whether it is schedulable.
+fn shards(context: &ControllerContext) -> Vec<(ShardView, bool)> {
     let view = |entry: &Arc<fp_informer::Entry>| {
         let object = entry.object();
-        let spec: ShardSpec = api::part(&object, "spec");
+        let spec: ShardSpec = api::parse_field(&object, "spec");
         let external = if spec.external_url.is_empty() { spec.base_url } else { spec.external_url };
         let view = ShardView {
             name: object.name().to_owned(),
@@ -135,10 +144,10 @@ fn shards(world: &World) -> Vec<(ShardView, bool)> {
         };
         (view, object.annotation(names::UNSCHEDULABLE).is_none())
     };
-    world.shards().iter().map(view).collect()
+    context.shards().iter().map(view).collect()
 }
 
-fn selected(spec: &WorkspaceSpec, shard: &ShardView) -> bool {
+fn matches_location(spec: &WorkspaceSpec, shard: &ShardView) -> bool {
     let Some(selector) = spec.location.as_ref().and_then(|l| l.selector.as_ref()) else {
         return true;
     };
@@ -147,9 +156,13 @@ fn selected(spec: &WorkspaceSpec, shard: &ShardView) -> bool {
     LabelSelector::from_object(Some(selector)).is_ok_and(|s| s.matches(&labels))
 }
 
-fn kind(world: &World, spec: &WorkspaceSpec, recorded: Option<&str>) -> Result<TypeView, String> {
-    let kind = spec.kind.clone().unwrap_or_default();
-    let closure = world.type_closure(&kind, recorded)?;
+fn resolve_type(
+    context: &ControllerContext,
+    spec: &WorkspaceSpec,
+    recorded: Option<&str>,
+) -> Result<TypeView, String> {
+    let type_ref = spec.kind.clone().unwrap_or_default();
+    let closure = context.type_closure(&type_ref, recorded)?;
     let own = closure.last().expect("a closure ends with the type itself");
     Ok(TypeView {
         cluster: own.cluster.clone(),

@@ -1,4 +1,4 @@
-//! The WorkspaceType controller: where the virtual workspaces of a type are.
+//! The WorkspaceType controller. Publishes the URLs of a type's virtual workspaces.
 
 use std::sync::Arc;
 
@@ -14,25 +14,25 @@ use fp_runtime::{Error, Next, Reconciler};
 use serde_json::json;
 
 use crate::action::{self, Plan};
+use crate::context::{ControllerContext, cluster_scoped, gvr};
 use crate::routes::{Controller, Keys, Route};
-use crate::world::{World, cluster_scoped, gvr};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-workspacetype",
     routes: &[
         Route { group: group::TENANCY, resource: "workspacetypes", keys: Keys::Own },
-        Route { group: group::CORE, resource: "shards", keys: Keys::Lookup(all) },
+        Route { group: group::CORE, resource: "shards", keys: Keys::Lookup(all_workspace_types) },
     ],
     watch: None,
-    make: |world| Arc::new(WorkspaceTypes(world)),
+    build: |context| Arc::new(WorkspaceTypes(context)),
 };
 
-fn all(world: &World, _: &ObjectKey) -> Vec<ObjectKey> {
-    let Some(table) = world.workspace_types() else { return Vec::new() };
-    world.everywhere(&table).iter().map(|e| e.key.clone()).collect()
+fn all_workspace_types(context: &ControllerContext, _: &ObjectKey) -> Vec<ObjectKey> {
+    let Some(table) = context.workspace_types() else { return Vec::new() };
+    context.in_all_clusters(&table).iter().map(|e| e.key.clone()).collect()
 }
 
-struct WorkspaceTypes(Arc<World>);
+struct WorkspaceTypes(Arc<ControllerContext>);
 
 #[async_trait]
 impl Reconciler for WorkspaceTypes {
@@ -40,23 +40,25 @@ impl Reconciler for WorkspaceTypes {
         CONTROLLER.name
     }
 
-    async fn reconcile(&self, at: &ObjectKey) -> Result<Next, Error> {
-        let world = &self.0;
-        let Some(entry) = world.workspace_types().and_then(|t| t.get(at)) else {
+    async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
+        let context = &self.0;
+        let Some(entry) = context.workspace_types().and_then(|t| t.get(object_key)) else {
             return Ok(Next::Done);
         };
-        let mut urls = world.virtual_workspace_urls();
+        let mut urls = context.virtual_workspace_urls();
         urls.retain(|url| !url.is_empty());
         urls.sort();
-        Ok(action::run(world, plan(&entry.object(), &at.cluster, &urls, &time::now())).await?)
+        Ok(action::run(context, plan(&entry.object(), &object_key.cluster, &urls, &time::now()))
+            .await?)
     }
 }
 
-/// Both kinds of virtual workspace on every shard, whether or not the type initializes.
+/// Lists the initializing and terminating virtual workspaces of every shard, even if the type has
+/// no initializer.
 fn plan(object: &Object, cluster: &ClusterName, shard_urls: &[String], now: &str) -> Plan {
     let mut new = object.clone();
-    let of_kind = |kind: &'static str| {
-        let at = move |url: &String| {
+    let entries_for = |kind: &'static str| {
+        let to_entry = move |url: &String| {
             let url = format!(
                 "{}/services/{kind}workspaces/{cluster}:{}",
                 url.trim_end_matches('/'),
@@ -64,9 +66,9 @@ fn plan(object: &Object, cluster: &ClusterName, shard_urls: &[String], now: &str
             );
             json!({"type": kind, "url": url})
         };
-        shard_urls.iter().map(at)
+        shard_urls.iter().map(to_entry)
     };
-    let urls: Vec<Value> = of_kind("initializing").chain(of_kind("terminating")).collect();
+    let urls: Vec<Value> = entries_for("initializing").chain(entries_for("terminating")).collect();
     if urls.is_empty() {
         new.remove_at(&["status", "virtualWorkspaces"]);
     } else {

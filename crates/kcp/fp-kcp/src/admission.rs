@@ -1,9 +1,10 @@
-//! kcp's admission plugins, in kcp's order.
+//! kcp's admission plugins, with the same order and error messages as in kcp.
 //!
-//! What they look up comes from the indexes of this crate; permissions are asked of the authorizer
-//! in the cluster concerned, as a deep review. Messages are kcp's.
+//! The plugins look objects up in this crate's indexes. They check permissions with a deep access
+//! review in the relevant cluster.
 
 mod binding;
+mod context;
 pub mod counts;
 mod endpointslice;
 mod errors;
@@ -12,7 +13,6 @@ mod finalizer;
 mod logicalcluster;
 pub mod objectcount;
 mod path;
-mod readers;
 mod reserved;
 mod schema;
 mod shard;
@@ -27,21 +27,21 @@ use fp_admission::Plugin;
 use fp_admission::namespace::NamespaceLifecycle;
 use fp_object::meta::Meta;
 
-pub use self::readers::{Readers, TypeLookup};
+pub use self::context::{PluginContext, TypeLookup};
 use crate::names::{self, group};
 
-/// kcp's plugins, in order.
-pub fn plugins(readers: &Readers) -> Vec<Arc<dyn Plugin>> {
-    let clusters = readers.clusters.clone();
+/// Returns kcp's plugins in the order in which they run.
+pub fn plugins(context: &PluginContext) -> Vec<Arc<dyn Plugin>> {
+    let clusters = context.clusters.clone();
     vec![
         Arc::new(NamespaceLifecycle {
-            read: readers.namespace.clone(),
-            cluster_ends: Box::new(move |cluster| {
+            read: context.namespace.clone(),
+            is_cluster_deleting: Box::new(move |cluster| {
                 clusters.get(cluster).is_some_and(|f| f.deleting)
             }),
         }),
-        Arc::new(schema::ApiResourceSchema(readers.pool.clone())),
-        Arc::new(workspace::Workspace(readers.clone())),
+        Arc::new(schema::ApiResourceSchema(context.pool.clone())),
+        Arc::new(workspace::Workspace(context.clone())),
         Arc::new(finalizer::Finalizer {
             plugin: "tenancy.kcp.io/LogicalClusterDeletionFinalizer",
             group: group::CORE,
@@ -49,28 +49,28 @@ pub fn plugins(readers: &Readers) -> Vec<Arc<dyn Plugin>> {
             finalizer: names::LOGICAL_CLUSTER_DELETION_FINALIZER,
         }),
         Arc::new(shard::Shard),
-        Arc::new(types::WorkspaceTypes(readers.clone())),
-        Arc::new(types::WorkspaceTypeExists(readers.clone())),
-        Arc::new(logicalcluster::LogicalCluster(readers.clone())),
+        Arc::new(types::WorkspaceTypes(context.clone())),
+        Arc::new(types::WorkspaceTypeExists(context.clone())),
+        Arc::new(logicalcluster::LogicalCluster(context.clone())),
         Arc::new(export::ApiExport),
-        Arc::new(binding::ApiBinding(readers.clone())),
+        Arc::new(binding::ApiBinding(context.clone())),
         Arc::new(finalizer::Finalizer {
             plugin: "apis.kcp.io/APIBindingDeletionFinalizer",
             group: group::APIS,
             resource: "apibindings",
             finalizer: names::API_BINDING_FINALIZER,
         }),
-        Arc::new(endpointslice::ApiExportEndpointSlice(readers.clone())),
+        Arc::new(endpointslice::ApiExportEndpointSlice(context.clone())),
         Arc::new(reserved::CrdAnnotations),
         Arc::new(reserved::CrdGroups),
         Arc::new(reserved::Names),
-        Arc::new(reserved::BoundResources(readers.tiers.clone())),
-        Arc::new(reserved::RoleNames(readers.rbac.clone())),
-        Arc::new(path::PathAnnotation(readers.paths.clone())),
-        Arc::new(objectcount::ObjectCountLimit(readers.clone())),
-        Arc::new(sizes::SizeLimit(readers.clone())),
-        // The last of those that change objects, so that it sees what all others have done.
-        Arc::new(trusted::Trusted),
+        Arc::new(reserved::BoundResources(context.tiers.clone())),
+        Arc::new(reserved::RoleNames(context.rbac.clone())),
+        Arc::new(path::PathAnnotation(context.paths.clone())),
+        Arc::new(objectcount::ObjectCountLimit(context.clone())),
+        Arc::new(sizes::SizeLimit(context.clone())),
+        // This must be the last mutating plugin, so that it sees all other changes.
+        Arc::new(trusted::TrustedMetadata),
     ]
 }
 

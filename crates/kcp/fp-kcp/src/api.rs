@@ -1,8 +1,9 @@
-//! Typed views of kcp's own kinds: what controllers and admission read of them.
+//! Typed views of kcp's API objects, containing the fields that controllers and admission read.
 //!
-//! A view is read from the dynamic object and never written back: writers change the object, so
-//! that fields this version does not know survive. A mistyped member (objects passed their schema,
-//! so only a foreign writer can have stored one) reads as absent.
+//! A view is parsed from the dynamic object and never written back. Writers modify the object
+//! directly, so that fields unknown to this version are preserved. A field with the wrong type is
+//! treated as absent. Objects are validated against their schema, so only another program can have
+//! stored such a field.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +13,21 @@ use fp_object::{Object, Value};
 use serde::Deserialize;
 
 use crate::names;
-use crate::references::Recorded;
+use crate::references::RecordedReferences;
 
-/// Reads `member` of an object (`spec`, `status`) as `T`.
-pub fn part<T: for<'a> Deserialize<'a> + Default>(object: &Object, member: &str) -> T {
-    object.get(member).and_then(|value| T::deserialize(value).ok()).unwrap_or_default()
+/// Deserializes a top-level field such as `spec` or `status`. Returns the default if it is missing
+/// or invalid.
+pub fn parse_field<T: for<'a> Deserialize<'a> + Default>(object: &Object, field: &str) -> T {
+    object.get(field).and_then(|value| T::deserialize(value).ok()).unwrap_or_default()
 }
 
-/// The cluster that a Workspace names: the one it is in, or the one reserved for it.
+/// Returns a Workspace's `spec.cluster`, or the cluster reserved for it if that is not set yet.
 pub fn assigned_cluster(workspace: &Object) -> Option<ClusterName> {
-    let named = workspace.text(&["spec", "cluster"]).filter(|name| !name.is_empty());
-    ClusterName::parse(named.or_else(|| workspace.annotation(names::WORKSPACE_CLUSTER))?).ok()
+    let from_spec = workspace.text(&["spec", "cluster"]).filter(|name| !name.is_empty());
+    ClusterName::parse(from_spec.or_else(|| workspace.annotation(names::WORKSPACE_CLUSTER))?).ok()
 }
 
-/// `LogicalClusterPhase`: also a Workspace's.
+/// The phase of a LogicalCluster or Workspace (`LogicalClusterPhase`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub enum Phase {
     #[default]
@@ -61,7 +63,7 @@ impl Phase {
         }
     }
 
-    /// The phase in `status.phase`; the schema's default where there is none.
+    /// Reads `status.phase`, falling back to the schema's default.
     pub fn of(object: &Object) -> Self {
         object.at(&["status", "phase"]).and_then(|p| Self::deserialize(p).ok()).unwrap_or_default()
     }
@@ -71,16 +73,16 @@ impl Phase {
 #[serde(rename_all = "camelCase", default)]
 pub struct LogicalClusterSpec {
     pub directly_deletable: bool,
-    pub owner: Option<Owner>,
+    pub owner: Option<LogicalClusterOwner>,
     pub created_by: Option<UserInfo>,
     pub initializers: Vec<String>,
     pub terminators: Vec<String>,
 }
 
-/// What a LogicalCluster belongs to: usually a Workspace.
+/// The owner of a LogicalCluster, usually a Workspace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Owner {
+pub struct LogicalClusterOwner {
     pub api_version: String,
     pub resource: String,
     pub name: String,
@@ -99,7 +101,7 @@ pub struct LogicalClusterStatus {
     pub terminators: Vec<String>,
 }
 
-/// `authentication/v1.UserInfo`, as the owner annotation and `spec.createdBy` hold it.
+/// `authentication/v1.UserInfo`, as stored in the owner annotation and `spec.createdBy`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, serde::Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UserInfo {
@@ -123,9 +125,9 @@ impl UserInfo {
         }
     }
 
-    /// The compact JSON that the owner annotation holds.
+    /// Returns the compact JSON used in the owner annotation.
     pub fn to_json(&self) -> String {
-        serde_json::to_string(self).expect("a user is plain data")
+        serde_json::to_string(self).expect("user info is serializable")
     }
 }
 
@@ -141,7 +143,7 @@ pub struct WorkspaceSpec {
     pub mount: Option<Mount>,
 }
 
-/// Where a workspace wants to be scheduled.
+/// The scheduling constraints of a workspace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Location {
@@ -165,7 +167,7 @@ pub struct MountRef {
     pub namespace: String,
 }
 
-/// A WorkspaceType by path and name. `Display` is `path:name`.
+/// A reference to a WorkspaceType, displayed as `path:name`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(default)]
 pub struct TypeRef {
@@ -174,7 +176,7 @@ pub struct TypeRef {
 }
 
 impl TypeRef {
-    /// Takes `path:name` apart.
+    /// Parses `path:name`.
     pub fn parse(text: &str) -> Option<Self> {
         text.rsplit_once(':').map(|(path, name)| Self { name: name.into(), path: path.into() })
     }
@@ -206,15 +208,15 @@ pub struct WorkspaceTypeSpec {
     pub default_api_bindings: Vec<ExportRef>,
     #[serde(rename = "defaultAPIBindingLifecycle")]
     pub default_api_binding_lifecycle: Option<String>,
-    /// From an annotation.
+    /// Read from the annotation [`names::REFERENCES`], not from the spec.
     #[serde(skip)]
-    pub recorded: Recorded,
+    pub recorded: RecordedReferences,
 }
 
 impl WorkspaceTypeSpec {
     pub fn read(workspace_type: &Object) -> Self {
-        let recorded = Recorded::read(workspace_type);
-        Self { recorded, ..part(workspace_type, "spec") }
+        let recorded = RecordedReferences::read(workspace_type);
+        Self { recorded, ..parse_field(workspace_type, "spec") }
     }
 }
 
@@ -224,7 +226,7 @@ pub struct Extend {
     pub with: Vec<TypeRef>,
 }
 
-/// Which types may stand above or below.
+/// The types that are allowed as parents or children.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct TypeLimit {
@@ -232,7 +234,7 @@ pub struct TypeLimit {
     pub types: Vec<TypeRef>,
 }
 
-/// An export that a type binds. `path` may be empty: the type's own cluster.
+/// An export that a type binds by default. An empty `path` means the type's own cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 #[serde(default)]
 pub struct ExportRef {
@@ -261,7 +263,7 @@ pub struct ExportResource {
 }
 
 impl ExportResource {
-    /// Objects live in a CRD; otherwise another server has them.
+    /// Returns whether the objects are stored through a CRD rather than by another server.
     pub fn is_crd(&self) -> bool {
         !self.storage.contains_key("virtual")
     }
@@ -286,7 +288,7 @@ pub struct MaximalPermissionPolicy {
     pub local: Option<Object>,
 }
 
-/// A claim of an export, and (with selector and state) what a binding makes of it.
+/// A permission claim in an export or binding. `selector` and `state` are only set in a binding.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PermissionClaim {
@@ -296,7 +298,7 @@ pub struct PermissionClaim {
     pub identity_hash: String,
     pub default_selector: Option<Value>,
     pub selector: Option<Value>,
-    /// `Accepted`, `Rejected`.
+    /// `Accepted` or `Rejected`.
     pub state: String,
 }
 
@@ -313,7 +315,7 @@ pub struct BindingReference {
     pub export: Option<BindingExport>,
 }
 
-/// `path` may be empty: the binding's own cluster.
+/// A binding's export reference. An empty `path` means the binding's own cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct BindingExport {
@@ -326,7 +328,7 @@ pub struct BindingExport {
 pub struct ApiBindingStatus {
     pub api_export_cluster_name: String,
     pub bound_resources: Vec<BoundResource>,
-    /// Empty, `Binding`, `Bound`.
+    /// `Binding`, `Bound` or empty.
     pub phase: String,
 }
 
@@ -336,7 +338,7 @@ pub struct BoundResource {
     pub group: String,
     pub resource: String,
     pub schema: BoundSchema,
-    /// Empty for a resource that another server has.
+    /// Empty for a resource that is stored by another server.
     pub storage_versions: Vec<String>,
 }
 
@@ -366,23 +368,23 @@ pub struct ShardSpec {
     pub virtual_workspace_url: String,
 }
 
-/// Who holds a resource of a cluster: the value of [`names::RESOURCE_BINDINGS`], keyed by
-/// `<resource>.<group>`.
+/// The binding or CRD that provides a resource in a cluster. The annotation
+/// [`names::RESOURCE_BINDINGS`] maps `<resource>.<group>` to these locks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, serde::Serialize)]
 #[serde(default)]
 pub struct ResourceLock {
     /// The binding's name.
     #[serde(rename = "n", skip_serializing_if = "String::is_empty")]
     pub binding: String,
-    /// A CRD of the cluster itself.
+    /// Whether one of the cluster's own CRDs holds the lock.
     #[serde(rename = "c", skip_serializing_if = "std::ops::Not::not")]
     pub crd: bool,
-    /// RFC 3339: the lock is provisional until then.
+    /// The RFC 3339 time until which the lock is provisional.
     #[serde(rename = "e", skip_serializing_if = "Option::is_none")]
     pub expiry: Option<String>,
 }
 
-/// Reads the locks of a LogicalCluster; `Err` when the annotation is no JSON of theirs.
+/// Parses the locks of a LogicalCluster. Fails if the annotation is malformed.
 pub fn resource_locks(
     logical_cluster: &Object,
 ) -> Result<BTreeMap<String, ResourceLock>, serde_json::Error> {

@@ -1,7 +1,7 @@
-//! Our own CRDs, schemas, exports, types and roles: the files in `assets/`, built into the program.
+//! The default CRDs, schemas, exports, types and roles, embedded from `assets/`.
 //!
-//! They are what a Go kcp writes, without descriptions; `assets/README.md` says where each comes
-//! from.
+//! They match the objects that Go kcp creates, without the descriptions. See `assets/README.md` for
+//! their sources.
 
 use fp_object::Object;
 
@@ -45,27 +45,27 @@ pub const ROOT_SCHEMAS: [&str; 12] = [
     include_str!("../../../../assets/root/apiresourceschemas/workspacetypes.tenancy.kcp.io.json"),
 ];
 
-/// The APIExports of `root`, a list.
+/// The APIExports of `root`, as a JSON array.
 pub const ROOT_EXPORTS: &str = include_str!("../../../../assets/root/apiexports.json");
-/// The WorkspaceTypes of `root`, a list.
+/// The WorkspaceTypes of `root`, as a JSON array.
 pub const ROOT_TYPES: &str = include_str!("../../../../assets/root/workspacetypes.json");
-/// ClusterRoles and ClusterRoleBindings of `root`, a list.
+/// The ClusterRoles and ClusterRoleBindings of `root`, as a JSON array.
 pub const ROOT_RBAC: &str = include_str!("../../../../assets/root/rbac.json");
-/// Battery `metrics-viewer`: objects of `root`, a list.
+/// The objects that the `metrics-viewer` battery adds to `root`, as a JSON array.
 pub const ROOT_METRICS_VIEWER: &str = include_str!("../../../../assets/root/metrics-viewer.json");
-/// Kubernetes' bootstrap policy in `system:admin`, a list.
+/// Kubernetes' bootstrap policy for `system:admin`, as a JSON array.
 pub const ADMIN_KUBE_RBAC: &str = include_str!("../../../../assets/admin/kube-rbac.json");
-/// What kcp adds to it, a list.
+/// kcp's additions to the bootstrap policy, as a JSON array.
 pub const ADMIN_KCP_RBAC: &str = include_str!("../../../../assets/admin/kcp-rbac.json");
 
-/// Parses one object.
-pub fn one(text: &str) -> Object {
-    serde_json::from_str(text).expect("a test parses every asset")
+/// Parses an asset that contains a single object.
+pub fn parse_object(text: &str) -> Object {
+    serde_json::from_str(text).expect("embedded assets are valid")
 }
 
-/// Parses a list.
-pub fn many(text: &str) -> Vec<Object> {
-    serde_json::from_str(text).expect("a test parses every asset")
+/// Parses an asset that contains an array of objects.
+pub fn parse_list(text: &str) -> Vec<Object> {
+    serde_json::from_str(text).expect("embedded assets are valid")
 }
 
 #[cfg(test)]
@@ -75,7 +75,7 @@ mod tests {
     use fp_object::meta::Meta;
 
     fn schemas() -> Vec<Object> {
-        SYSTEM_CRDS.iter().chain(&ROOT_SCHEMAS).map(|text| one(text)).collect()
+        SYSTEM_CRDS.iter().chain(&ROOT_SCHEMAS).map(|text| parse_object(text)).collect()
     }
 
     #[test]
@@ -89,36 +89,39 @@ mod tests {
             ADMIN_KUBE_RBAC,
             ADMIN_KCP_RBAC,
         ] {
-            assert!(many(list).iter().all(|o| !o.name().is_empty() && !o.kind().is_empty()));
+            assert!(parse_list(list).iter().all(|o| !o.name().is_empty() && !o.kind().is_empty()));
         }
     }
 
-    /// The rules of our schemas compile, and are cheap enough.
+    /// The validation rules in the embedded schemas compile and stay within the cost limits.
     #[test]
-    fn schemas_are_good() {
+    fn schemas_are_valid() {
         use fp_object::field::Path;
-        use fp_schema::crd::{Checked, Costs, Effort, Status, validate_schema};
+        use fp_schema::crd::{
+            CompileBudget, CostLimit, StatusSubresource, ValidationOptions, validate_schema,
+        };
         for schema in schemas() {
-            let effort = Effort::default();
-            let status = Status { enabled: true };
-            let how = Checked { status, costs: Costs::Judged, effort: &effort };
+            let effort = CompileBudget::default();
+            let status = StatusSubresource { enabled: true };
+            let options =
+                ValidationOptions { status, cost_limit: CostLimit::Enforce, effort: &effort };
             let versions = schema.at(&["spec", "versions"]).and_then(Value::as_array);
             for version in versions.into_iter().flatten() {
-                let schema_of = &version["schema"];
-                let root = schema_of.get("openAPIV3Schema").unwrap_or(schema_of);
-                let errors = validate_schema(root, how, &Path::Root);
-                let shown: Vec<String> = errors.iter().map(ToString::to_string).collect();
-                assert!(errors.is_empty(), "{}: {shown:?}", schema.name());
+                let version_schema = &version["schema"];
+                let root = version_schema.get("openAPIV3Schema").unwrap_or(version_schema);
+                let errors = validate_schema(root, options, &Path::Root);
+                let messages: Vec<String> = errors.iter().map(ToString::to_string).collect();
+                assert!(errors.is_empty(), "{}: {messages:?}", schema.name());
             }
         }
     }
 
-    /// An export names schemas that exist, for the group and resource that they define.
+    /// Every exported resource refers to an existing schema with the same group and name.
     #[test]
-    fn exports_fit_schemas() {
+    fn exports_match_schemas() {
         let schemas = schemas();
-        for export in many(ROOT_EXPORTS) {
-            let spec: crate::api::ApiExportSpec = crate::api::part(&export, "spec");
+        for export in parse_list(ROOT_EXPORTS) {
+            let spec: crate::api::ApiExportSpec = crate::api::parse_field(&export, "spec");
             for resource in spec.resources {
                 let schema = schemas
                     .iter()

@@ -1,15 +1,15 @@
-//! Who may do what in a workspace: kcp's order of checks around RBAC.
+//! Workspace authorization: RBAC and the checks that kcp runs before it.
 //!
-//! Rules: kcp `pkg/authorization`: required groups, workspace content, status of
-//! system CRDs, maximal permission policy, then RBAC of `system:admin` and of the cluster. The
-//! caller learns "access granted" or "access denied" and not which step said so; that is logged.
+//! Follows kcp's `pkg/authorization`. The checks are, in order: required groups, workspace content,
+//! status of system CRDs, maximal permission policy, then RBAC in `system:admin` and in the
+//! cluster. The caller only sees "access granted" or "access denied". The deciding check is logged.
 //!
-//! Invariant: whoever is not let into a workspace gets the same words whether it exists or not.
+//! Invariant: a user without access to a workspace gets the same response whether or not it exists.
 
 use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
-use fp_auth::rbac::{Rbac, Sources};
+use fp_auth::rbac::{Rbac, RuleSources};
 use fp_auth::{Attributes, Authorizer, Check, Decision, Rules, User, Verdict, effective};
 use fp_base::{ClusterName, ClusterScope, Segment};
 
@@ -19,54 +19,54 @@ use crate::named::NamedIndex;
 use crate::names::{self, group, groups};
 use crate::resolver::Tiers;
 
-/// The reason of every refusal: clients and kcp's tests compare it as a whole.
+/// The reason given for every denial. Clients and kcp's tests match it exactly.
 pub const DENIED: &str = "access denied";
 const GRANTED: &str = "access granted";
-/// Told at the gate of a workspace, the same for all that is wrong there.
-pub const NOT_LET_IN: &str =
-    "the workspace does not exist, or you are not let in (verb \"access\" on \"/\")";
+/// The hint returned whenever access to a workspace is denied, regardless of the cause.
+pub const NO_ACCESS_HINT: &str =
+    "the workspace does not exist, or you do not have access to it (verb \"access\" on \"/\")";
 
 const NO_ROLE: &str = "no role allows it";
 
 static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names::system::ADMIN));
 
-/// The authorizer of everyone but `system:masters`.
-pub struct Workspaces {
+/// The authorizer for all users except `system:masters`.
+pub struct WorkspaceAuthorizer {
     pub clusters: Arc<Clusters>,
     pub rbac: Arc<Rbac>,
     pub tiers: Arc<Tiers>,
-    /// APIExports, table `customresources`.
+    /// APIExports, in the segment `customresources`.
     pub exports: Arc<NamedIndex<ApiExportSpec>>,
 }
 
-/// A step's answer: go on, or why not.
-type Step = Result<(), Refusal>;
+/// The result of a single check.
+type CheckResult = Result<(), Denial>;
 
-struct Refusal {
-    /// What the caller is told beyond [`DENIED`].
+struct Denial {
+    /// The hint that the caller receives in addition to [`DENIED`].
     hint: &'static str,
-    /// A denial that no later authorizer may overrule.
-    final_: bool,
-    logged: String,
+    /// Whether this is an explicit denial, which later authorizers cannot override.
+    is_final: bool,
+    log_reason: String,
 }
 
-impl Refusal {
-    fn gate(logged: impl Into<String>) -> Self {
-        Self { hint: NOT_LET_IN, final_: false, logged: logged.into() }
+impl Denial {
+    fn no_access(log_reason: impl Into<String>) -> Self {
+        Self { hint: NO_ACCESS_HINT, is_final: false, log_reason: log_reason.into() }
     }
 
-    fn denied(logged: impl Into<String>) -> Self {
-        Self { hint: "", final_: false, logged: logged.into() }
+    fn denied(log_reason: impl Into<String>) -> Self {
+        Self { hint: "", is_final: false, log_reason: log_reason.into() }
     }
 
     /// Turns "no opinion" into a denial.
     fn deny(self) -> Self {
-        Self { final_: true, ..self }
+        Self { is_final: true, ..self }
     }
 }
 
 #[async_trait]
-impl Authorizer for Workspaces {
+impl Authorizer for WorkspaceAuthorizer {
     async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
         let Some(cluster) = attributes.cluster.and_then(ClusterScope::one) else {
             return Verdict::no_opinion(DENIED);
@@ -74,10 +74,10 @@ impl Authorizer for Workspaces {
         let mut checks = Vec::with_capacity(6);
         let verdict = match self.decide(cluster, attributes, &mut checks) {
             Ok(()) => Verdict::allow(GRANTED),
-            Err(refusal) => {
-                checks.last_mut().expect("a check has failed").reason = refusal.logged.into();
-                let decision = if refusal.final_ { Decision::Deny } else { Decision::NoOpinion };
-                Verdict::new(decision, DENIED).with_hint(refusal.hint)
+            Err(denial) => {
+                checks.last_mut().expect("a check has failed").reason = denial.log_reason.into();
+                let decision = if denial.is_final { Decision::Deny } else { Decision::NoOpinion };
+                Verdict::new(decision, DENIED).with_hint(denial.hint)
             }
         };
         Verdict { checks, ..verdict }
@@ -85,54 +85,57 @@ impl Authorizer for Workspaces {
 
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {
         let Some(cluster) = cluster.one() else { return Rules::default() };
-        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
+        let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
         let (mut rules, mut is_complete) = self.rbac.rules(bootstrap, user, cluster, namespace);
         if *cluster != *ADMIN {
-            let local = Sources { bindings: cluster, roles: &[cluster, &ADMIN] };
-            let (more, are_all) = self.rbac.rules(local, user, cluster, namespace);
-            rules.extend(more);
-            is_complete &= are_all;
+            let local = RuleSources { bindings: cluster, roles: &[cluster, &ADMIN] };
+            let (local_rules, is_local_complete) = self.rbac.rules(local, user, cluster, namespace);
+            rules.extend(local_rules);
+            is_complete &= is_local_complete;
         }
         let incomplete = (!is_complete).then(|| "the user has too many rules".to_owned());
         Rules { rules, incomplete }
     }
 }
 
-impl Workspaces {
-    /// Runs the checks in order, and lists them in `checks` under kcp's names.
+impl WorkspaceAuthorizer {
+    /// Runs the checks in order and records them in `checks`, using kcp's names.
     fn decide(
         &self,
         cluster: &ClusterName,
-        asked: &Attributes<'_>,
+        request: &Attributes<'_>,
         checks: &mut Vec<Check>,
-    ) -> Step {
-        let mut check = |name, step: Step| {
+    ) -> CheckResult {
+        let mut check = |name, result: CheckResult| {
             checks.push(Check::new(name, "passed"));
-            step
+            result
         };
-        if asked.deep && !cluster.is_system() {
-            // The review asks about a right in this cluster, not whether its subject may enter.
-            check("03-systemcrd", system_crd_status(asked))?;
-            return self.rbac(cluster, asked, checks);
+        if request.deep && !cluster.is_system() {
+            // A deep review checks a permission in this cluster without requiring access to the
+            // workspace.
+            check("03-systemcrd", system_crd_status(request))?;
+            return self.rbac(cluster, request, checks);
         }
-        check("01-requiredgroups", self.required_groups(cluster, asked.user))?;
-        check("02-content", self.content(cluster, asked))?;
-        check("03-systemcrd", system_crd_status(asked))?;
-        check("04-maxpermissionpolicy", self.maximal_permission_policy(cluster, asked))?;
-        if is_attested(asked.user, cluster) {
+        check("01-requiredgroups", self.required_groups(cluster, request.user))?;
+        check("02-content", self.workspace_content(cluster, request))?;
+        check("03-systemcrd", system_crd_status(request))?;
+        check("04-maxpermissionpolicy", self.maximal_permission_policy(cluster, request))?;
+        if is_attested(request.user, cluster) {
             return Ok(());
         }
-        self.rbac(cluster, asked, checks)
+        self.rbac(cluster, request, checks)
     }
 
-    fn required_groups(&self, cluster: &ClusterName, user: &User) -> Step {
+    fn required_groups(&self, cluster: &ClusterName, user: &User) -> CheckResult {
         let member = |group: &str| effective::in_group(user, cluster, group);
         if member(groups::LOGICAL_CLUSTER_ADMIN) || effective::is_service_account(user) {
             return Ok(());
         }
-        let facts =
-            self.clusters.get(cluster).ok_or_else(|| Refusal::gate("logical cluster not found"))?;
-        let Some(required) = &facts.required_groups else { return Ok(()) };
+        let info = self
+            .clusters
+            .get(cluster)
+            .ok_or_else(|| Denial::no_access("logical cluster not found"))?;
+        let Some(required) = &info.required_groups else { return Ok(()) };
         let clauses = required.split(';').chain([
             groups::ADMIN,
             groups::BOOTSTRAPPER,
@@ -141,27 +144,28 @@ impl Workspaces {
         if clauses.into_iter().any(|clause| clause.split(',').all(member)) {
             return Ok(());
         }
-        Err(Refusal::gate(format!("user is not a member of required groups: {required}")).deny())
+        Err(Denial::no_access(format!("user is not a member of required groups: {required}"))
+            .deny())
     }
 
-    fn content(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
-        if asked.path.is_some_and(fp_base::url::is_shard_path) {
+    fn workspace_content(&self, cluster: &ClusterName, request: &Attributes<'_>) -> CheckResult {
+        if request.path.is_some_and(fp_base::url::is_shard_path) {
             return Ok(());
         }
         if cluster.is_system() {
-            return Err(Refusal::gate("system clusters are for system:masters"));
+            return Err(Denial::no_access("system clusters are for system:masters"));
         }
-        let user = asked.user;
+        let user = request.user;
         if effective::in_group(user, cluster, groups::LOGICAL_CLUSTER_ADMIN) {
             return Ok(());
         }
-        let facts = self
+        let info = self
             .clusters
             .get(cluster)
-            .ok_or_else(|| Refusal::gate("LogicalCluster not found").deny())?;
-        if matches!(facts.phase, Phase::Scheduling | Phase::Unavailable) {
-            let phase = facts.phase.as_str();
-            return Err(Refusal::gate(format!("not permitted due to phase {phase:?}")));
+            .ok_or_else(|| Denial::no_access("LogicalCluster not found").deny())?;
+        if matches!(info.phase, Phase::Scheduling | Phase::Unavailable) {
+            let phase = info.phase.as_str();
+            return Err(Denial::no_access(format!("not permitted due to phase {phase:?}")));
         }
         if is_attested(user, cluster) {
             return Ok(());
@@ -170,35 +174,41 @@ impl Workspaces {
             return Ok(());
         }
         let access = Attributes {
-            deep: asked.deep,
-            ..Attributes::of_path(asked.user, asked.cluster, "access", "/")
+            deep: request.deep,
+            ..Attributes::for_path(request.user, request.cluster, "access", "/")
         };
         if self.allowed(cluster, cluster, &access) {
             return Ok(());
         }
-        Err(Refusal::gate("no verb=access permission on /"))
+        Err(Denial::no_access("no verb=access permission on /"))
     }
 
-    /// A bound resource of an export with a policy: the policy's roles, in the export's cluster,
-    /// must allow it to `apis.kcp.io:binding:<user>`.
-    fn maximal_permission_policy(&self, cluster: &ClusterName, asked: &Attributes<'_>) -> Step {
-        if asked.path.is_some() {
+    /// Enforces the maximal permission policy of a bound resource's export. RBAC in the export's
+    /// cluster must allow the request for `apis.kcp.io:binding:<user>`.
+    fn maximal_permission_policy(
+        &self,
+        cluster: &ClusterName,
+        request: &Attributes<'_>,
+    ) -> CheckResult {
+        if request.path.is_some() {
             return Ok(());
         }
-        let Some((home, name)) = self.tiers.bound_export(cluster, asked.group, asked.resource)
+        let Some((export_cluster, name)) =
+            self.tiers.bound_export(cluster, request.group, request.resource)
         else {
             return Ok(());
         };
-        let Some(home) = home else {
-            return Err(Refusal::denied(format!("the cluster of export {name} is not known")));
+        let Some(export_cluster) = export_cluster else {
+            return Err(Denial::denied(format!("the cluster of export {name} is not known")));
         };
-        // Without the export, its policy is unknown. kcp then allows everything; we only let
-        // consumers read and delete what they have.
-        let Some(export) = self.exports.get(&Segment::CustomResources, &home, &name) else {
-            if matches!(asked.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
+        // If the export is missing, its policy is unknown. kcp then allows everything, but we only
+        // let consumers read and delete their objects.
+        let Some(export) = self.exports.get(&Segment::CustomResources, &export_cluster, &name)
+        else {
+            if matches!(request.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
                 return Ok(());
             }
-            return Err(Refusal::denied(format!("export {home}:{name} no longer exists")));
+            return Err(Denial::denied(format!("export {export_cluster}:{name} no longer exists")));
         };
         let policy = export.value.maximal_permission_policy.as_ref();
         if policy.is_none_or(|p| p.local.is_none()) {
@@ -206,62 +216,68 @@ impl Workspaces {
         }
         let allows = |user: &User| {
             let user = effective::prefixed(user, groups::BINDING_PREFIX);
-            self.allowed(&export.cluster, cluster, &Attributes { user: &user, ..asked.clone() })
+            self.allowed(&export.cluster, cluster, &Attributes { user: &user, ..request.clone() })
         };
-        // Tenants may impersonate anyone in their own workspace, which must not lift the policy.
-        let callers = std::iter::successors(asked.user.impersonator.as_deref(), |by| {
+        // Tenants may impersonate anyone in their own workspace, which must not bypass the policy.
+        let callers = std::iter::successors(request.user.impersonator.as_deref(), |by| {
             by.impersonator.as_deref()
         });
-        if allows(asked.user) && callers.filter(|by| !by.in_group(groups::ADMIN)).all(allows) {
+        if allows(request.user) && callers.filter(|by| !by.in_group(groups::ADMIN)).all(allows) {
             return Ok(());
         }
-        Err(Refusal::denied(format!("maximal permission policy of export {home}:{name}")))
+        Err(Denial::denied(format!("maximal permission policy of export {export_cluster}:{name}")))
     }
 
-    /// RBAC with the bindings of `rules_of` and those of `system:admin`. The latter mean the roles
-    /// beside them, whatever roles the workspace has. The user's scopes are checked against
-    /// `requested`, the cluster that the request is for.
+    /// Evaluates RBAC using the bindings in `rules_cluster` and in `system:admin`. Bindings in
+    /// `system:admin` always refer to the roles there, never to a workspace's roles. The user's
+    /// scopes are checked against `request_cluster`.
     fn allowed(
         &self,
-        rules_of: &ClusterName,
-        requested: &ClusterName,
-        asked: &Attributes<'_>,
+        rules_cluster: &ClusterName,
+        request_cluster: &ClusterName,
+        request: &Attributes<'_>,
     ) -> bool {
-        let local = Sources { bindings: rules_of, roles: &[rules_of, &ADMIN] };
-        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
-        let allows = |sources| self.rbac.allows(sources, requested, asked);
+        let local = RuleSources { bindings: rules_cluster, roles: &[rules_cluster, &ADMIN] };
+        let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
+        let allows = |sources| self.rbac.allows(sources, request_cluster, request);
         allows(bootstrap) || allows(local)
     }
 
-    /// The same for the request itself. The check names the binding that allows it.
-    fn rbac(&self, cluster: &ClusterName, asked: &Attributes<'_>, checks: &mut Vec<Check>) -> Step {
-        let bootstrap = Sources { bindings: &ADMIN, roles: &[&ADMIN] };
-        let local = Sources { bindings: cluster, roles: &[cluster, &ADMIN] };
+    /// Evaluates RBAC for the request itself, and records the binding that allows it in `checks`.
+    fn rbac(
+        &self,
+        cluster: &ClusterName,
+        request: &Attributes<'_>,
+        checks: &mut Vec<Check>,
+    ) -> CheckResult {
+        let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
+        let local = RuleSources { bindings: cluster, roles: &[cluster, &ADMIN] };
         for (name, sources) in [("05-bootstrap", bootstrap), ("05-local", local)] {
-            if let Some(binding) = self.rbac.allowed_by(sources, cluster, asked) {
+            if let Some(binding) = self.rbac.allowed_by(sources, cluster, request) {
                 checks.push(Check::new(name, binding));
                 return Ok(());
             }
             checks.push(Check { has_no_opinion: true, ..Check::new(name, NO_ROLE) });
         }
-        Err(Refusal::denied(NO_ROLE))
+        Err(Denial::denied(NO_ROLE))
     }
 }
 
-/// Only the server itself (which is a master) writes these.
-fn system_crd_status(asked: &Attributes<'_>) -> Step {
+/// Denies access to the status of APIBindings and APIExports. Only the server writes it, as a
+/// member of `system:masters`.
+fn system_crd_status(request: &Attributes<'_>) -> CheckResult {
     let status =
-        asked.path.is_none() && asked.group == group::APIS && asked.subresource == "status";
-    if status && matches!(asked.resource, "apibindings" | "apiexports") {
+        request.path.is_none() && request.group == group::APIS && request.subresource == "status";
+    if status && matches!(request.resource, "apibindings" | "apiexports") {
         return Err(
-            Refusal::denied(format!("{} status updates not permitted", asked.resource)).deny()
+            Denial::denied(format!("{} status updates not permitted", request.resource)).deny()
         );
     }
     Ok(())
 }
 
-/// Whether a virtual workspace has checked the request against a WorkspaceType's permissions. kcp
-/// trusts a group for this, which any identity provider could issue.
+/// Returns whether a virtual workspace has already checked the request against a WorkspaceType's
+/// permissions. kcp uses a group for this, which any identity provider could issue.
 fn is_attested(user: &User, cluster: &ClusterName) -> bool {
     user.attested_in.as_ref() == Some(cluster)
 }
@@ -271,29 +287,29 @@ mod tests {
     use super::*;
     use crate::testing::{entry, key};
     use fp_auth::AUTHENTICATED;
-    use fp_auth::rbac::Kind;
+    use fp_auth::rbac::RbacKind;
     use serde_json::{Value, json};
 
-    struct World(Workspaces);
+    struct Fixture(WorkspaceAuthorizer);
 
-    impl World {
+    impl Fixture {
         fn new() -> Self {
-            let world = Self(Workspaces {
+            let fixture = Self(WorkspaceAuthorizer {
                 clusters: Arc::default(),
                 rbac: Arc::default(),
                 tiers: Arc::new(Tiers::new(Vec::new())),
-                exports: Arc::new(NamedIndex::new(|o| crate::api::part(o, "spec"))),
+                exports: Arc::new(NamedIndex::new(|o| crate::api::parse_field(o, "spec"))),
             });
-            for object in crate::assets::many(crate::assets::ADMIN_KUBE_RBAC)
+            for object in crate::assets::parse_list(crate::assets::ADMIN_KUBE_RBAC)
                 .into_iter()
-                .chain(crate::assets::many(crate::assets::ADMIN_KCP_RBAC))
+                .chain(crate::assets::parse_list(crate::assets::ADMIN_KCP_RBAC))
             {
                 let kind = object["kind"].as_str().unwrap().to_lowercase() + "s";
-                world.rbac("system:admin", &kind, Value::Object(object));
+                fixture.rbac("system:admin", &kind, Value::Object(object));
             }
-            for object in crate::assets::many(crate::assets::ROOT_RBAC) {
+            for object in crate::assets::parse_list(crate::assets::ROOT_RBAC) {
                 let kind = object["kind"].as_str().unwrap().to_lowercase() + "s";
-                world.rbac("root", &kind, Value::Object(object));
+                fixture.rbac("root", &kind, Value::Object(object));
             }
             for (name, phase, annotations) in [
                 ("root", "Ready", json!({})),
@@ -304,29 +320,33 @@ mod tests {
             ] {
                 let object = json!({"metadata": {"name": "cluster", "annotations": annotations}, "status": {"phase": phase}});
                 let key = key(name, "", "cluster");
-                world.0.clusters.apply(&key, Some(&entry(&key, object)));
-                world.rbac(name, "clusterrolebindings", admin_of("alice"));
+                fixture.0.clusters.apply(&key, Some(&entry(&key, object)));
+                fixture.rbac(name, "clusterrolebindings", admin_binding("alice"));
             }
-            world
+            fixture
         }
 
         fn rbac(&self, cluster: &str, resource: &str, object: Value) {
             let text = |path: &str| object["metadata"][path].as_str().unwrap_or("").to_owned();
             let key = key(cluster, &text("namespace"), &text("name"));
-            self.0.rbac.apply(Kind::of(resource).unwrap(), &key, Some(&entry(&key, object)));
+            self.0.rbac.apply(
+                RbacKind::from_resource(resource).unwrap(),
+                &key,
+                Some(&entry(&key, object)),
+            );
         }
 
-        /// `asked`: `verb resource.group[/subresource]` or `verb /path`.
-        fn check(&self, user: &User, cluster: &str, asked: &str, want: &str) {
-            self.check_deep(user, cluster, asked, want, false);
+        /// `request` has the form `verb resource.group[/subresource]` or `verb /path`.
+        fn check(&self, user: &User, cluster: &str, request: &str, want: &str) {
+            self.check_deep(user, cluster, request, want, false);
         }
 
-        fn check_deep(&self, user: &User, cluster: &str, asked: &str, want: &str, deep: bool) {
-            let (verb, what) = asked.split_once(' ').unwrap();
-            let path = what.starts_with('/').then_some(what);
-            let (what, subresource) =
-                what.split_once('/').filter(|_| path.is_none()).unwrap_or((what, ""));
-            let (resource, group) = what.split_once('.').unwrap_or((what, ""));
+        fn check_deep(&self, user: &User, cluster: &str, request: &str, want: &str, deep: bool) {
+            let (verb, target) = request.split_once(' ').unwrap();
+            let path = target.starts_with('/').then_some(target);
+            let (target, subresource) =
+                target.split_once('/').filter(|_| path.is_none()).unwrap_or((target, ""));
+            let (resource, group) = target.split_once('.').unwrap_or((target, ""));
             let scope = ClusterScope::One(crate::testing::cluster(cluster));
             let attributes = Attributes {
                 user,
@@ -341,16 +361,16 @@ mod tests {
                 path,
                 deep,
             };
-            let step = self.0.decide(scope.one().unwrap(), &attributes, &mut Vec::new());
-            let got = match step {
+            let result = self.0.decide(scope.one().unwrap(), &attributes, &mut Vec::new());
+            let got = match result {
                 Ok(()) => "allowed".to_owned(),
-                Err(r) => format!("{}{}", r.logged, if r.final_ { "!" } else { "" }),
+                Err(r) => format!("{}{}", r.log_reason, if r.is_final { "!" } else { "" }),
             };
-            assert_eq!(got, want, "{} {cluster} {asked}", user.name);
+            assert_eq!(got, want, "{} {cluster} {request}", user.name);
         }
     }
 
-    fn admin_of(user: &str) -> Value {
+    fn admin_binding(user: &str) -> Value {
         json!({
             "metadata": {"name": "workspace-admin"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
             "subjects": [{"kind": "User", "name": user}],
@@ -358,89 +378,94 @@ mod tests {
     }
 
     #[test]
-    fn gate() {
-        let world = World::new();
+    fn requires_workspace_access() {
+        let fixture = Fixture::new();
         let alice = User::new("alice", &[AUTHENTICATED]);
         let bob = User::new("bob", &[AUTHENTICATED]);
-        world.check(&alice, "team", "delete configmaps", "allowed");
-        world.check(&bob, "team", "get configmaps", "no verb=access permission on /");
-        world.check(&bob, "nowhere", "get configmaps", "logical cluster not found");
-        world.check(&alice, "early", "get configmaps", "not permitted due to phase \"Scheduling\"");
-        world.check(&alice, "dying", "get configmaps", "allowed");
-        world.check(&bob, "root", "get /api", "allowed");
-        world.check(&bob, "root", "list configmaps", "no role allows it");
-        world.check(&bob, "root", "use workspacetypes.tenancy.kcp.io", "no role allows it");
-        world.check(&alice, "system:admin", "get configmaps", "logical cluster not found");
-        world.check(
+        fixture.check(&alice, "team", "delete configmaps", "allowed");
+        fixture.check(&bob, "team", "get configmaps", "no verb=access permission on /");
+        fixture.check(&bob, "nowhere", "get configmaps", "logical cluster not found");
+        fixture.check(
+            &alice,
+            "early",
+            "get configmaps",
+            "not permitted due to phase \"Scheduling\"",
+        );
+        fixture.check(&alice, "dying", "get configmaps", "allowed");
+        fixture.check(&bob, "root", "get /api", "allowed");
+        fixture.check(&bob, "root", "list configmaps", "no role allows it");
+        fixture.check(&bob, "root", "use workspacetypes.tenancy.kcp.io", "no role allows it");
+        fixture.check(&alice, "system:admin", "get configmaps", "logical cluster not found");
+        fixture.check(
             &User::new("kcp-admin", &["system:kcp:admin", AUTHENTICATED]),
             "team",
             "get secrets",
             "allowed",
         );
         let initializer = User::new("vw", &["system:kcp:initializer:root:x"]);
-        world.check(&initializer, "dying", "delete secrets", "no verb=access permission on /");
+        fixture.check(&initializer, "dying", "delete secrets", "no verb=access permission on /");
         let initializer =
             User { attested_in: Some(crate::testing::cluster("dying")), ..initializer };
-        world.check(&initializer, "dying", "delete secrets", "allowed");
-        world.check(&initializer, "team", "delete secrets", "no verb=access permission on /");
-        world.check(&bob, "root", "get /metrics", "no role allows it");
+        fixture.check(&initializer, "dying", "delete secrets", "allowed");
+        fixture.check(&initializer, "team", "delete secrets", "no verb=access permission on /");
+        fixture.check(&bob, "root", "get /metrics", "no role allows it");
     }
 
     #[test]
-    fn changes_in_system_admin_apply_at_once() {
-        let (world, zoe) = (World::new(), User::new("zoe", &[AUTHENTICATED]));
+    fn changes_in_system_admin_apply_immediately() {
+        let (fixture, zoe) = (Fixture::new(), User::new("zoe", &[AUTHENTICATED]));
         let denied = "no verb=access permission on /";
         for (bound, want) in [("max", denied), ("zoe", "allowed"), ("max", denied)] {
-            world.rbac("system:admin", "clusterrolebindings", admin_of(bound));
-            world.check(&zoe, "team", "get secrets", want);
+            fixture.rbac("system:admin", "clusterrolebindings", admin_binding(bound));
+            fixture.check(&zoe, "team", "get secrets", want);
         }
     }
 
     #[test]
     fn required_groups() {
-        let world = World::new();
-        let refused = "user is not a member of required groups: devs,leads;ops!";
-        world.check(
+        let fixture = Fixture::new();
+        let denied = "user is not a member of required groups: devs,leads;ops!";
+        fixture.check(
             &User::new("alice", &[AUTHENTICATED, "devs"]),
             "closed",
             "get secrets",
-            refused,
+            denied,
         );
-        world.check(
+        fixture.check(
             &User::new("alice", &[AUTHENTICATED, "devs", "leads"]),
             "closed",
             "get secrets",
             "allowed",
         );
-        world.check(
+        fixture.check(
             &User::new("alice", &[AUTHENTICATED, "ops"]),
             "closed",
             "get secrets",
             "allowed",
         );
-        world.check(&User::new("x", &[groups::ADMIN]), "closed", "get secrets", "allowed");
-        world.check_deep(&User::new("alice", &[]), "closed", "get secrets", "allowed", true);
+        fixture.check(&User::new("x", &[groups::ADMIN]), "closed", "get secrets", "allowed");
+        fixture.check_deep(&User::new("alice", &[]), "closed", "get secrets", "allowed", true);
     }
 
     #[test]
     fn status_of_system_crds() {
-        let world = World::new();
+        let fixture = Fixture::new();
         let alice = User::new("alice", &[AUTHENTICATED]);
-        let refused = "apibindings status updates not permitted!";
-        world.check(&alice, "team", "update apibindings.apis.kcp.io/status", refused);
-        world.check_deep(&alice, "team", "update apibindings.apis.kcp.io/status", refused, true);
-        world.check(&alice, "team", "update apibindings.apis.kcp.io", "allowed");
+        let denied = "apibindings status updates not permitted!";
+        fixture.check(&alice, "team", "update apibindings.apis.kcp.io/status", denied);
+        fixture.check_deep(&alice, "team", "update apibindings.apis.kcp.io/status", denied, true);
+        fixture.check(&alice, "team", "update apibindings.apis.kcp.io", "allowed");
     }
 
     #[test]
     fn maximal_permission_policy() {
-        let world = World::new();
+        let fixture = Fixture::new();
         let export = key("root", "", "tenancy.kcp.io");
         let object = json!({
             "metadata": {"name": "tenancy.kcp.io", "annotations": {names::PATH: "root"}},
             "spec": {"maximalPermissionPolicy": {"local": {}}},
         });
-        world.0.exports.apply(&Segment::CustomResources, &export, Some(&entry(&export, object)));
+        fixture.0.exports.apply(&Segment::CustomResources, &export, Some(&entry(&export, object)));
         let binding = key("team", "", "b");
         let identity = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
         let object = json!({
@@ -450,19 +475,19 @@ mod tests {
                 "schema": {"name": "s", "UID": "u", "identityHash": identity},
             }]},
         });
-        world.0.tiers.apply_binding(&binding, Some(&entry(&binding, object)));
+        fixture.0.tiers.apply_binding(&binding, Some(&entry(&binding, object)));
         let alice = User::new("alice", &[AUTHENTICATED]);
-        let refused = "maximal permission policy of export root:tenancy.kcp.io";
-        world.check(&alice, "team", "create workspaces.tenancy.kcp.io", "allowed");
-        world.check(&alice, "team", "list workspaces.tenancy.kcp.io/status", "allowed");
-        world.check(&alice, "team", "update workspaces.tenancy.kcp.io/status", refused);
-        world.check(&User::new("alice", &[]), "team", "create workspaces.tenancy.kcp.io", refused);
+        let denied = "maximal permission policy of export root:tenancy.kcp.io";
+        fixture.check(&alice, "team", "create workspaces.tenancy.kcp.io", "allowed");
+        fixture.check(&alice, "team", "list workspaces.tenancy.kcp.io/status", "allowed");
+        fixture.check(&alice, "team", "update workspaces.tenancy.kcp.io/status", denied);
+        fixture.check(&User::new("alice", &[]), "team", "create workspaces.tenancy.kcp.io", denied);
         // Impersonated users may only act in the requested cluster, which is not the export's.
         let mut scoped = alice.clone();
         scoped.extra.insert(effective::SCOPES.into(), vec!["cluster:team".into()]);
-        world.check(&scoped, "team", "create workspaces.tenancy.kcp.io", "allowed");
-        world.check(&scoped, "team", "update workspaces.tenancy.kcp.io/status", refused);
-        world.check_deep(
+        fixture.check(&scoped, "team", "create workspaces.tenancy.kcp.io", "allowed");
+        fixture.check(&scoped, "team", "update workspaces.tenancy.kcp.io/status", denied);
+        fixture.check_deep(
             &User::new("alice", &[]),
             "team",
             "create workspaces.tenancy.kcp.io",
@@ -471,18 +496,22 @@ mod tests {
         );
     }
 
-    /// The same bytes whether the workspace exists or not.
+    /// The response is identical whether or not the workspace exists.
     #[tokio::test]
-    async fn nothing_leaks_at_the_gate() {
-        let world = World::new();
+    async fn denial_does_not_reveal_workspace_existence() {
+        let fixture = Fixture::new();
         let bob = User::new("bob", &[AUTHENTICATED]);
         for cluster in ["team", "early", "closed", "nowhere", "system:admin"] {
             let scope = ClusterScope::One(crate::testing::cluster(cluster));
             let attributes =
                 Attributes::for_resource(&bob, Some(&scope), "get", ["", "v1", "configmaps"]);
-            let verdict = world.0.authorize(&attributes).await;
+            let verdict = fixture.0.authorize(&attributes).await;
             assert_ne!(verdict.decision, Decision::Allow);
-            assert_eq!((verdict.reason.as_str(), verdict.hint), (DENIED, NOT_LET_IN), "{cluster}");
+            assert_eq!(
+                (verdict.reason.as_str(), verdict.hint),
+                (DENIED, NO_ACCESS_HINT),
+                "{cluster}"
+            );
         }
     }
 }

@@ -1,9 +1,9 @@
-//! What a new shard must contain before it is ready: a pure plan, in levels of writes that depend
-//! on the level before. One level is one commit of the store, not one per object.
+//! Plans the objects that a new shard needs before it is ready. The plan is a list of levels, each
+//! depending on the previous one. The writes of a level share a store commit.
 //!
-//! Rules: kcp `config/{system-crds,shard,root-phase0,root}` and `pkg/authorization/bootstrap`
-//!. What exists is never written again, with two exceptions: a system CRD
-//! that is not established yet, and the URLs of this shard's Shard object.
+//! Follows kcp's `config/{system-crds,shard,root-phase0,root}` and `pkg/authorization/bootstrap`.
+//! Existing objects are never rewritten, except to establish a system CRD or to update the URLs in
+//! this shard's Shard object.
 
 use std::collections::BTreeSet;
 
@@ -15,17 +15,17 @@ use serde_json::json;
 use crate::names::{self, group, system};
 use crate::{api, assets};
 
-/// What differs between shards.
+/// Shard-specific settings.
 pub struct Config {
     pub shard_name: String,
     pub base_url: String,
     pub external_url: String,
     pub virtual_workspace_url: String,
-    /// `workspace-types`, `metrics-viewer`, ...
+    /// The enabled batteries, such as `workspace-types` and `metrics-viewer`.
     pub batteries: BTreeSet<String>,
-    /// Who may create a home workspace.
+    /// The groups that may create home workspaces.
     pub home_creator_groups: Vec<String>,
-    /// RFC 3339, seconds, UTC.
+    /// The current time in RFC 3339 format, in UTC and with second precision.
     pub now: String,
 }
 
@@ -35,9 +35,9 @@ impl Config {
     }
 }
 
-/// One write, as `system:masters`.
+/// A single write, performed as `system:masters`.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Write {
+pub struct BootstrapWrite {
     pub cluster: ClusterName,
     pub gvr: Gvr,
     pub kind: WriteKind,
@@ -46,29 +46,32 @@ pub struct Write {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteKind {
-    /// One that exists meanwhile is left as it is.
+    /// Creates the object, unless it has been created in the meantime.
     Create,
-    /// Replaces the main resource; the object carries its resourceVersion if it was read.
+    /// Replaces the main resource. The object includes its resourceVersion if it was read from the
+    /// store.
     Update,
-    /// Replaces `status`. The object has no resourceVersion: nobody else writes it that early.
+    /// Replaces `status`. No resourceVersion is needed, because there are no other writers this
+    /// early.
     Status,
 }
 
-/// Writes that may go at once, after everything before and once `needs` are served.
+/// Writes that can run concurrently, once all earlier levels are done and the resources in `needs`
+/// are served.
 #[derive(Debug, PartialEq)]
 pub struct Level {
-    /// For logs and start-up steps.
+    /// The name shown in logs and startup progress.
     pub name: &'static str,
     pub needs: Vec<(ClusterName, Gr)>,
-    pub writes: Vec<Write>,
+    pub writes: Vec<BootstrapWrite>,
 }
 
-/// An object as it is stored: by cluster, resource, namespace and name.
-pub type Current<'a> = &'a dyn Fn(&ClusterName, &Gr, &str, &str) -> Option<Object>;
+/// Looks up a stored object by cluster, resource, namespace and name.
+pub type ObjectLookup<'a> = &'a dyn Fn(&ClusterName, &Gr, &str, &str) -> Option<Object>;
 
-/// The levels that are left to do; empty once all is there.
-pub fn plan(config: &Config, current: Current<'_>) -> Vec<Level> {
-    let planner = Planner { config, current };
+/// Returns the levels that still have writes. The result is empty once bootstrap is complete.
+pub fn plan(config: &Config, lookup: ObjectLookup<'_>) -> Vec<Level> {
+    let planner = Planner { config, lookup };
     let mut levels = vec![planner.definitions(), planner.policies(), planner.clusters()];
     if config.is_root_shard() {
         levels.push(planner.root_apis());
@@ -83,43 +86,43 @@ pub fn plan(config: &Config, current: Current<'_>) -> Vec<Level> {
 
 struct Planner<'a> {
     config: &'a Config,
-    current: Current<'a>,
+    lookup: ObjectLookup<'a>,
 }
 
 impl Planner<'_> {
-    /// CRDs, namespaces and cluster-wide roles: all that needs nothing but built-ins.
+    /// Plans the CRDs, namespaces and cluster-wide roles, which only depend on built-in resources.
     fn definitions(&self) -> Level {
         let admin = ClusterName::system(system::ADMIN);
         let crds = ClusterName::system(system::SYSTEM_CRDS);
         let mut writes = Vec::new();
         for text in assets::SYSTEM_CRDS {
-            self.create(&mut writes, &crds, assets::one(text));
+            self.create(&mut writes, &crds, assets::parse_object(text));
         }
         for name in ["default", "kube-public", "kube-system"] {
             self.create(&mut writes, &admin, namespace(name, false));
         }
         self.create(&mut writes, &ClusterName::system(system::SHARD), namespace("default", true));
-        for object in cluster_wide(admin_policy(), true) {
+        for object in filter_by_scope(admin_policy(), true) {
             self.create(&mut writes, &admin, object);
         }
         if self.config.is_root_shard() {
             self.create(&mut writes, &ClusterName::root(), namespace("default", true));
-            for object in cluster_wide(self.root_policy(), true) {
+            for object in filter_by_scope(self.root_policy(), true) {
                 self.create(&mut writes, &ClusterName::root(), object);
             }
         }
         Level { name: "definitions and policies", needs: Vec::new(), writes }
     }
 
-    /// What lives in those namespaces, and the word that the CRDs are served.
+    /// Plans the namespaced objects and marks the system CRDs as established.
     fn policies(&self) -> Level {
         let admin = ClusterName::system(system::ADMIN);
         let crds = ClusterName::system(system::SYSTEM_CRDS);
         let mut writes = Vec::new();
         for text in assets::SYSTEM_CRDS {
-            self.establish(&mut writes, &crds, assets::one(text));
+            self.establish(&mut writes, &crds, assets::parse_object(text));
         }
-        for object in cluster_wide(admin_policy(), false) {
+        for object in filter_by_scope(admin_policy(), false) {
             self.create(&mut writes, &admin, object);
         }
         let since = self.config.now.get(..10).unwrap_or_default();
@@ -129,7 +132,7 @@ impl Planner<'_> {
         });
         self.create(&mut writes, &admin, object(tracking));
         if self.config.is_root_shard() {
-            for object in cluster_wide(self.root_policy(), false) {
+            for object in filter_by_scope(self.root_policy(), false) {
                 self.create(&mut writes, &ClusterName::root(), object);
             }
         }
@@ -159,7 +162,7 @@ impl Planner<'_> {
             });
             self.create(&mut writes, &ClusterName::root(), logical_cluster(annotations));
             for text in assets::ROOT_SCHEMAS {
-                self.create(&mut writes, &ClusterName::root(), assets::one(text));
+                self.create(&mut writes, &ClusterName::root(), assets::parse_object(text));
             }
             needs.push((ClusterName::root(), Gr::new(group::APIS, "apiresourceschemas")));
         }
@@ -169,7 +172,7 @@ impl Planner<'_> {
     fn root_apis(&self) -> Level {
         let root = ClusterName::root();
         let mut writes = Vec::new();
-        for export in assets::many(assets::ROOT_EXPORTS) {
+        for export in assets::parse_list(assets::ROOT_EXPORTS) {
             self.create(&mut writes, &root, export);
         }
         Level {
@@ -209,54 +212,54 @@ impl Planner<'_> {
         }
     }
 
-    /// What the bindings make possible.
+    /// Plans the objects in `root` whose resources are provided by bindings.
     fn root_content(&self) -> Level {
         let root = ClusterName::root();
         let mut writes = Vec::new();
-        self.shard(&mut writes, &root);
-        for mut kind in assets::many(assets::ROOT_TYPES) {
+        self.ensure_shard(&mut writes, &root);
+        for mut kind in assets::parse_list(assets::ROOT_TYPES) {
             if kind.name() == "root" && !self.config.batteries.contains("workspace-types") {
                 kind.remove_at(&["spec", "defaultChildWorkspaceType"]);
             }
-            if self.included(&kind) {
+            if self.is_included(&kind) {
                 self.create(&mut writes, &root, kind);
             }
         }
         let needs = vec![
             (root.clone(), Gr::new(group::CORE, "shards")),
             (root.clone(), Gr::new(group::TENANCY, "workspacetypes")),
-            // The first request to a server that is ready often creates a workspace.
+            // Clients often create a workspace as soon as the server is ready.
             (root, Gr::new(group::TENANCY, "workspaces")),
         ];
         Level { name: "shard and workspace types", needs, writes }
     }
 
-    /// This shard's object; its URLs follow the flags.
-    fn shard(&self, writes: &mut Vec<Write>, root: &ClusterName) {
+    /// Creates this shard's Shard object, or updates its URLs to match the flags.
+    fn ensure_shard(&self, writes: &mut Vec<BootstrapWrite>, root: &ClusterName) {
         let config = self.config;
         let urls = json!({
             "baseURL": config.base_url,
             "externalURL": config.external_url,
             "virtualWorkspaceURL": config.virtual_workspace_url,
         });
-        let wanted = object(json!({
+        let desired = object(json!({
             "apiVersion": "core.kcp.io/v1alpha1", "kind": "Shard", "spec": urls,
             "metadata": {"name": config.shard_name, "labels": {names::SHARD_NAME_LABEL: config.shard_name}},
         }));
         let gvr = Gvr::new(group::CORE, "v1alpha1", "shards");
-        let Some(mut stored) = (self.current)(root, &gvr.gr(), "", &config.shard_name) else {
-            self.create(writes, root, wanted);
+        let Some(mut stored) = (self.lookup)(root, &gvr.gr(), "", &config.shard_name) else {
+            self.create(writes, root, desired);
             return;
         };
         let spec = stored.map_mut(&["spec"]);
         let differs = urls
             .as_object()
-            .expect("made above")
+            .expect("built from an object literal")
             .iter()
             .any(|(key, url)| spec.get(key) != Some(url));
         if differs {
-            spec.extend(urls.as_object().expect("made above").clone());
-            writes.push(Write {
+            spec.extend(urls.as_object().expect("built from an object literal").clone());
+            writes.push(BootstrapWrite {
                 cluster: root.clone(),
                 gvr,
                 kind: WriteKind::Update,
@@ -266,9 +269,9 @@ impl Planner<'_> {
     }
 
     fn root_policy(&self) -> Vec<Object> {
-        let mut all = assets::many(assets::ROOT_RBAC);
-        all.extend(assets::many(assets::ROOT_METRICS_VIEWER));
-        all.retain(|o| self.included(o));
+        let mut all = assets::parse_list(assets::ROOT_RBAC);
+        all.extend(assets::parse_list(assets::ROOT_METRICS_VIEWER));
+        all.retain(|o| self.is_included(o));
         for binding in &mut all {
             if binding.name() == HOME_CREATORS && binding.kind() == "ClusterRoleBinding" {
                 let group =
@@ -282,37 +285,47 @@ impl Planner<'_> {
         all
     }
 
-    fn included(&self, object: &Object) -> bool {
+    fn is_included(&self, object: &Object) -> bool {
         object
             .annotation(names::BATTERY)
             .is_none_or(|battery| self.config.batteries.contains(battery))
     }
 
-    fn create(&self, writes: &mut Vec<Write>, cluster: &ClusterName, object: Object) {
+    fn create(&self, writes: &mut Vec<BootstrapWrite>, cluster: &ClusterName, object: Object) {
         let gvr = gvr(&object);
-        if (self.current)(cluster, &gvr.gr(), object.namespace(), object.name()).is_none() {
-            writes.push(Write { cluster: cluster.clone(), gvr, kind: WriteKind::Create, object });
+        if (self.lookup)(cluster, &gvr.gr(), object.namespace(), object.name()).is_none() {
+            writes.push(BootstrapWrite {
+                cluster: cluster.clone(),
+                gvr,
+                kind: WriteKind::Create,
+                object,
+            });
         }
     }
 
-    /// Nothing competes for the names of system CRDs: they need not wait for the controller that
-    /// accepts names.
-    fn establish(&self, writes: &mut Vec<Write>, cluster: &ClusterName, mut crd: Object) {
+    /// Marks a system CRD as established. Its names cannot conflict, so it does not have to wait
+    /// for the CRD controller.
+    fn establish(&self, writes: &mut Vec<BootstrapWrite>, cluster: &ClusterName, mut crd: Object) {
         let gvr = gvr(&crd);
-        let stored = (self.current)(cluster, &gvr.gr(), "", crd.name());
+        let stored = (self.lookup)(cluster, &gvr.gr(), "", crd.name());
         if stored.is_some_and(|crd| crate::conditions::is_true(&crd, "Established")) {
             return;
         }
-        crd.insert("status".into(), established(&crd, &self.config.now));
-        writes.push(Write { cluster: cluster.clone(), gvr, kind: WriteKind::Status, object: crd });
+        crd.insert("status".into(), established_status(&crd, &self.config.now));
+        writes.push(BootstrapWrite {
+            cluster: cluster.clone(),
+            gvr,
+            kind: WriteKind::Status,
+            object: crd,
+        });
     }
 }
 
 /// The binding whose subjects are [`Config::home_creator_groups`].
 const HOME_CREATORS: &str = "system:kcp:configured-group:home-clusterworkspace-create";
 
-/// The status of a CRD whose names are accepted and which is served.
-pub fn established(crd: &Object, now: &str) -> Value {
+/// Builds the status of an established CRD whose names have been accepted.
+pub fn established_status(crd: &Object, now: &str) -> Value {
     let versions = crd.at(&["spec", "versions"]).and_then(Value::as_array);
     let storage = versions.into_iter().flatten().find(|v| v["storage"] == true);
     json!({
@@ -326,14 +339,14 @@ pub fn established(crd: &Object, now: &str) -> Value {
 }
 
 fn admin_policy() -> Vec<Object> {
-    let mut all = assets::many(assets::ADMIN_KUBE_RBAC);
-    all.extend(assets::many(assets::ADMIN_KCP_RBAC));
+    let mut all = assets::parse_list(assets::ADMIN_KUBE_RBAC);
+    all.extend(assets::parse_list(assets::ADMIN_KCP_RBAC));
     all
 }
 
-/// The objects with or without a namespace.
-fn cluster_wide(mut objects: Vec<Object>, wide: bool) -> Vec<Object> {
-    objects.retain(|o| o.namespace().is_empty() == wide);
+/// Keeps either the cluster-scoped or the namespaced objects.
+fn filter_by_scope(mut objects: Vec<Object>, cluster_scoped: bool) -> Vec<Object> {
+    objects.retain(|o| o.namespace().is_empty() == cluster_scoped);
     objects
 }
 
@@ -353,7 +366,7 @@ fn object(value: Value) -> Object {
     }
 }
 
-/// The resource of an object of ours: every kind here has the plain plural.
+/// Returns the resource of a bootstrap object. All of their kinds form the plural by adding "s".
 fn gvr(object: &Object) -> Gvr {
     let gv = Gv::parse(object.api_version()).expect("assets have an apiVersion");
     Gvr::new(&gv.group, &gv.version, &format!("{}s", object.kind().to_lowercase()))
@@ -364,7 +377,7 @@ mod tests {
     use super::*;
     use std::collections::HashMap;
 
-    type Key = (String, String, String, String);
+    type ObjectId = (String, String, String, String);
 
     fn config() -> Config {
         Config {
@@ -378,13 +391,13 @@ mod tests {
         }
     }
 
-    fn key(write: &Write) -> Key {
+    fn key(write: &BootstrapWrite) -> ObjectId {
         let gr = write.gvr.gr().to_string();
         (write.cluster.to_string(), gr, write.object.namespace().into(), write.object.name().into())
     }
 
     /// Applies a plan to a store without controllers.
-    fn run(config: &Config, store: &mut HashMap<Key, Object>) -> Vec<Level> {
+    fn run(config: &Config, store: &mut HashMap<ObjectId, Object>) -> Vec<Level> {
         let levels = plan(config, &|cluster, gr, namespace, name| {
             store
                 .get(&(cluster.to_string(), gr.to_string(), namespace.into(), name.into()))
@@ -398,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn once() {
+    fn is_idempotent() {
         let mut store = HashMap::new();
         let levels = run(&config(), &mut store);
         let text: String =
@@ -416,22 +429,22 @@ mod tests {
     }
 
     #[test]
-    fn other_flags() {
+    fn respects_config() {
         let mut store = HashMap::new();
         let plain =
             Config { batteries: BTreeSet::new(), home_creator_groups: Vec::new(), ..config() };
         run(&plain, &mut store);
-        let at = |gr: &str, name: &str| {
+        let get = |gr: &str, name: &str| {
             store.get(&("root".into(), gr.into(), String::new(), name.into()))
         };
-        assert!(at("workspacetypes.tenancy.kcp.io", "organization").is_none());
-        let root_type = at("workspacetypes.tenancy.kcp.io", "root").unwrap();
+        assert!(get("workspacetypes.tenancy.kcp.io", "organization").is_none());
+        let root_type = get("workspacetypes.tenancy.kcp.io", "root").unwrap();
         assert!(root_type.at(&["spec", "defaultChildWorkspaceType"]).is_none());
         assert_eq!(
-            at("clusterrolebindings.rbac.authorization.k8s.io", HOME_CREATORS).unwrap()["subjects"],
+            get("clusterrolebindings.rbac.authorization.k8s.io", HOME_CREATORS).unwrap()["subjects"],
             json!([])
         );
-        assert!(at("clusterroles.rbac.authorization.k8s.io", "metrics-viewer").is_none());
+        assert!(get("clusterroles.rbac.authorization.k8s.io", "metrics-viewer").is_none());
 
         let moved = Config { base_url: "https://other".into(), ..plain };
         let levels = run(&moved, &mut store);
@@ -441,59 +454,69 @@ mod tests {
     }
 
     #[test]
-    fn another_shard_makes_nothing_in_root() {
+    fn non_root_shard_does_not_write_to_root() {
         let other = Config { shard_name: "alpha".into(), ..config() };
         let levels = run(&other, &mut HashMap::new());
         assert!(levels.iter().flat_map(|l| &l.writes).all(|w| w.cluster != ClusterName::root()));
     }
 
-    /// Whether all that `ours` says stands in `theirs` too.
-    fn within(ours: &Value, theirs: &Value) -> bool {
-        match (ours, theirs) {
+    /// Returns whether every field of `planned` has the same value in `recorded`.
+    fn is_subset(planned: &Value, recorded: &Value) -> bool {
+        match (planned, recorded) {
             (Value::Object(a), Value::Object(b)) => a.iter().all(|(k, v)| {
                 matches!(k.as_str(), names::CREATE_ONLY | "lastTransitionTime" | "since")
-                    || b.get(k).map_or(*v == json!({}), |w| within(v, w))
+                    || b.get(k).map_or(*v == json!({}), |w| is_subset(v, w))
             }),
             (Value::Array(a), Value::Array(b)) => {
-                a.len() == b.len() && a.iter().zip(b).all(|(v, w)| within(v, w))
+                a.len() == b.len() && a.iter().zip(b).all(|(v, w)| is_subset(v, w))
             }
-            _ => ours == theirs,
+            _ => planned == recorded,
         }
     }
 
-    /// The plan against what a Go kcp has after its start, where those records are at hand: every
-    /// object of ours is theirs, and what we do not make is what controllers make.
+    /// Compares the plan with the objects recorded from a freshly started Go kcp, if they are
+    /// available. Every planned object must match, and the remaining ones must be those that
+    /// controllers create.
     #[test]
-    fn as_go_kcp() {
+    fn matches_go_kcp() {
         let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../../shared/golden");
         if !std::path::Path::new(golden).exists() {
-            eprintln!("skipped: no recorded objects beside the repository");
+            eprintln!("skipped: no recorded objects found next to the repository");
             return;
         }
         let mut store = HashMap::new();
         run(&config(), &mut store);
-        let mut left = BTreeSet::new();
+        let mut unplanned = BTreeSet::new();
         for cluster in ["root", "system:admin", "system:shard", "system:system-crds"] {
             let file = format!("{golden}/objects-{}.json", cluster.replace(':', "_"));
-            for theirs in assets::many(&std::fs::read_to_string(file).unwrap()) {
-                let gr = gvr(&theirs).gr().to_string();
-                let key =
-                    (cluster.into(), gr.clone(), theirs.namespace().into(), theirs.name().into());
+            for recorded in assets::parse_list(&std::fs::read_to_string(file).unwrap()) {
+                let gr = gvr(&recorded).gr().to_string();
+                let key = (
+                    cluster.into(),
+                    gr.clone(),
+                    recorded.namespace().into(),
+                    recorded.name().into(),
+                );
                 match store.remove(&key) {
-                    Some(ours) => {
+                    Some(planned) => {
                         assert!(
-                            within(&Value::Object(ours.clone()), &Value::Object(theirs.clone())),
-                            "{ours:?} {theirs:?}"
+                            is_subset(
+                                &Value::Object(planned.clone()),
+                                &Value::Object(recorded.clone())
+                            ),
+                            "{planned:?} {recorded:?}"
                         );
                     }
-                    None => drop(left.insert(format!("{cluster} {gr} {}", theirs.namespace()))),
+                    None => {
+                        unplanned.insert(format!("{cluster} {gr} {}", recorded.namespace()));
+                    }
                 }
             }
         }
-        // Schemas were left out of the records.
+        // The recording does not include schemas.
         store.retain(|(_, gr, ..), _| gr != "apiresourceschemas.apis.kcp.io");
-        assert_eq!(store.keys().collect::<Vec<_>>(), Vec::<&Key>::new());
-        let text: String = left.iter().map(|l| format!("{}\n", l.trim_end())).collect();
+        assert_eq!(store.keys().collect::<Vec<_>>(), Vec::<&ObjectId>::new());
+        let text: String = unplanned.iter().map(|l| format!("{}\n", l.trim_end())).collect();
         expect_test::expect![[r#"
             root clusterrolebindings.rbac.authorization.k8s.io
             root configmaps default

@@ -1,7 +1,8 @@
-//! From an APIResourceSchema to the CRD in `system:bound-crds` that serves it everywhere.
+//! Converts an APIResourceSchema into the CRD in `system:bound-crds` that serves it in all
+//! workspaces.
 //!
-//! Rules: kcp `pkg/reconciler/apis/apibinding` (`GenerateBoundCRD`). The CRD's name is the schema's
-//! uid, so that a schema is served once, however many workspaces bind it.
+//! Follows kcp's `pkg/reconciler/apis/apibinding` (`GenerateBoundCRD`). The CRD is named after the
+//! schema's UID, so there is only one, however many workspaces bind the schema.
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
@@ -9,14 +10,14 @@ use serde_json::json;
 
 use crate::names::{self, system};
 
-/// Why no CRD can be made of a schema.
+/// An error converting a schema into a CRD.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("multiple versions specified for {0} but no conversion strategy")]
     NoConversion(String),
 }
 
-/// The CRD of a schema, as it is created. `schema` carries the annotation of its cluster.
+/// Builds the bound CRD for a schema. `schema` must have its cluster annotation.
 pub fn crd(schema: &Object) -> Result<Object, Error> {
     let spec = |key: &str| schema.at(&["spec", key]).cloned().unwrap_or(Value::Null);
     let mut annotations = json!({
@@ -51,7 +52,7 @@ pub fn crd(schema: &Object) -> Result<Object, Error> {
     crd["spec"]["versions"] = schema_versions.into_iter().map(version).collect();
     match crd {
         Value::Object(crd) => Ok(crd),
-        _ => unreachable!("made an object just above"),
+        _ => unreachable!("built from an object literal"),
     }
 }
 
@@ -69,7 +70,7 @@ mod tests {
     use crate::testing::object;
 
     #[test]
-    fn of_schema() {
+    fn converts_schema_to_crd() {
         let version = |name: &str| json!({"name": name, "served": true, "storage": name == "v1", "schema": {"type": "object"}});
         let schema = |versions: Value, conversion: Value| {
             object(json!({

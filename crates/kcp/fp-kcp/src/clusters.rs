@@ -1,7 +1,8 @@
-//! What is asked of every LogicalCluster on every request: phase, path, type, required groups.
+//! An index of the LogicalCluster fields that every request needs: phase, path, type and required
+//! groups.
 //!
-//! Fed by an informer observer. Costs one entry per cluster; the channel that ends a cluster's
-//! watches exists only while someone holds its other end.
+//! It is fed by an informer observer and has one entry per cluster. The channel that closes a
+//! cluster's watches is created on demand, and dropped when it has no receivers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,18 +17,19 @@ use tokio::sync::watch;
 use crate::api::{Phase, TypeRef};
 use crate::names;
 
-/// One LogicalCluster.
+/// The indexed fields of a LogicalCluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Facts {
+pub struct ClusterInfo {
     pub phase: Phase,
     pub deleting: bool,
-    /// Marked inactive: only `/openapi` and the LogicalCluster itself are served.
+    /// Whether the cluster is marked inactive, so that only `/openapi` and the LogicalCluster
+    /// itself are served.
     pub inactive: bool,
-    /// Annotation `kcp.io/path`. Only `Paths::path` knows whether it is true.
+    /// The unverified `kcp.io/path` annotation. Use `Paths::path` to get the real path.
     pub claimed_path: Option<Box<str>>,
     /// Annotation `internal.tenancy.kcp.io/type`.
-    pub kind: Option<TypeRef>,
-    /// Where the type was found, unless in `root`.
+    pub workspace_type: Option<TypeRef>,
+    /// The cluster that contains the type, unless it is `root`.
     pub type_cluster: Option<Box<str>>,
     /// Annotation `authorization.kcp.io/required-groups`.
     pub required_groups: Option<Box<str>>,
@@ -55,15 +57,15 @@ impl OwningWorkspace {
     }
 }
 
-/// Whether an administrator has marked a LogicalCluster inactive.
+/// Returns whether an administrator has marked a LogicalCluster inactive.
 pub fn is_marked_inactive(logical_cluster: &Object) -> bool {
     let marks = [names::INACTIVE, names::INACTIVE_LEGACY];
     marks.iter().any(|mark| logical_cluster.annotation(mark) == Some("true"))
 }
 
-impl Facts {
-    /// The members that [`Facts::read`] looks at.
-    const FROM: &[&[&str]] = &[
+impl ClusterInfo {
+    /// The fields that [`ClusterInfo::read`] needs.
+    const FIELDS: &[&[&str]] = &[
         &["metadata", "annotations"],
         &["metadata", "deletionTimestamp"],
         &["spec", "owner"],
@@ -77,7 +79,7 @@ impl Facts {
             deleting: logical_cluster.is_deleting(),
             inactive: is_marked_inactive(logical_cluster),
             claimed_path: text(names::PATH).map(Into::into),
-            kind: text(names::LOGICAL_CLUSTER_TYPE).and_then(TypeRef::parse),
+            workspace_type: text(names::LOGICAL_CLUSTER_TYPE).and_then(TypeRef::parse),
             type_cluster: text(names::TYPE_CLUSTER).map(Into::into),
             required_groups: text(names::REQUIRED_GROUPS).map(Into::into),
             max_objects: text(names::MAX_TOTAL_OBJECTS).and_then(|max| max.parse().ok()),
@@ -85,8 +87,8 @@ impl Facts {
         }
     }
 
-    /// Watches of such a cluster end.
-    fn ends_watches(&self) -> bool {
+    /// Returns whether entering this state closes the cluster's watches.
+    fn closes_watches(&self) -> bool {
         self.inactive || self.phase == Phase::Deleting
     }
 }
@@ -94,85 +96,86 @@ impl Facts {
 /// The index over all LogicalClusters of the shard.
 pub struct Clusters {
     state: RwLock<State>,
-    /// Never turns true: what system clusters get.
+    /// The signal for system clusters, which never fires.
     never: watch::Sender<bool>,
 }
 
 #[derive(Default)]
 struct State {
-    facts: HashMap<ClusterName, Arc<Facts>>,
-    gone: HashMap<ClusterName, watch::Sender<bool>>,
-    /// For the watches over all clusters.
-    some_inactive: watch::Sender<bool>,
-    /// When `gone` has grown to this, channels that nobody holds are dropped.
+    by_name: HashMap<ClusterName, Arc<ClusterInfo>>,
+    closed: HashMap<ClusterName, watch::Sender<bool>>,
+    /// The signal that closes watches across all clusters.
+    any_inactive: watch::Sender<bool>,
+    /// The size of `closed` at which channels without receivers are dropped.
     sweep_at: usize,
 }
 
-const SWEEP_FIRST: usize = 1024;
+const SWEEP_THRESHOLD_MIN: usize = 1024;
 
 impl Default for Clusters {
     fn default() -> Self {
-        let state = State { sweep_at: SWEEP_FIRST, ..State::default() };
+        let state = State { sweep_at: SWEEP_THRESHOLD_MIN, ..State::default() };
         Self { state: RwLock::new(state), never: watch::Sender::new(false) }
     }
 }
 
 impl Clusters {
-    /// Takes in a LogicalCluster; `None` is a delete.
+    /// Updates the index for a LogicalCluster. `None` means that it was deleted.
     pub fn apply(&self, key: &ObjectKey, entry: Option<&Entry>) {
         if &*key.name != names::LOGICAL_CLUSTER {
             return;
         }
-        let facts = entry.map(|e| Arc::new(Facts::read(&e.pick(Facts::FROM))));
+        let info = entry.map(|e| Arc::new(ClusterInfo::read(&e.pick(ClusterInfo::FIELDS))));
         let state = &mut *self.state.write();
-        let ended = facts.as_ref().is_none_or(|f| f.ends_watches());
-        let before = match facts {
-            Some(facts) => state.facts.insert(key.cluster.clone(), facts),
-            None => state.facts.remove(&key.cluster),
+        let is_closed = info.as_ref().is_none_or(|f| f.closes_watches());
+        let before = match info {
+            Some(info) => state.by_name.insert(key.cluster.clone(), info),
+            None => state.by_name.remove(&key.cluster),
         };
-        let inactive = state.facts.get(&key.cluster).is_some_and(|f| f.inactive);
+        let inactive = state.by_name.get(&key.cluster).is_some_and(|f| f.inactive);
         if inactive && !before.as_ref().is_some_and(|f| f.inactive) {
-            // Watches that begin now are not ended by what ends those before.
-            std::mem::take(&mut state.some_inactive).send_replace(true);
+            // Replace the channel, so that the signal does not close watches that start later.
+            std::mem::take(&mut state.any_inactive).send_replace(true);
         }
-        let was_ended = before.is_some_and(|f| f.ends_watches());
-        if ended
-            && (!was_ended || entry.is_none())
-            && let Some(gone) = state.gone.remove(&key.cluster)
+        let was_closed = before.is_some_and(|f| f.closes_watches());
+        if is_closed
+            && (!was_closed || entry.is_none())
+            && let Some(closed) = state.closed.remove(&key.cluster)
         {
-            gone.send_replace(true);
+            closed.send_replace(true);
         }
     }
 
-    pub fn get(&self, cluster: &ClusterName) -> Option<Arc<Facts>> {
-        self.state.read().facts.get(cluster).cloned()
+    pub fn get(&self, cluster: &ClusterName) -> Option<Arc<ClusterInfo>> {
+        self.state.read().by_name.get(cluster).cloned()
     }
 
-    /// Every cluster, in no order.
-    pub fn all(&self) -> Vec<(ClusterName, Arc<Facts>)> {
+    /// Returns all clusters in arbitrary order.
+    pub fn all(&self) -> Vec<(ClusterName, Arc<ClusterInfo>)> {
         let state = self.state.read();
-        state.facts.iter().map(|(cluster, facts)| (cluster.clone(), facts.clone())).collect()
+        state.by_name.iter().map(|(cluster, info)| (cluster.clone(), info.clone())).collect()
     }
 
-    /// Turns true when any cluster becomes inactive.
-    pub fn some_inactive(&self) -> watch::Receiver<bool> {
-        self.state.read().some_inactive.subscribe()
+    /// Returns a signal that fires when any cluster becomes inactive.
+    pub fn any_inactive(&self) -> watch::Receiver<bool> {
+        self.state.read().any_inactive.subscribe()
     }
 
-    /// Turns true when the cluster becomes inactive, enters deletion or is gone.
-    pub fn gone(&self, cluster: &ClusterName) -> watch::Receiver<bool> {
+    /// Returns a signal that fires when the cluster becomes inactive, enters the phase `Deleting`
+    /// or is removed.
+    pub fn closed_signal(&self, cluster: &ClusterName) -> watch::Receiver<bool> {
         if cluster.is_system() {
             return self.never.subscribe();
         }
-        if let Some(sender) = self.state.read().gone.get(cluster) {
+        if let Some(sender) = self.state.read().closed.get(cluster) {
             return sender.subscribe();
         }
         let state = &mut *self.state.write();
-        if state.gone.len() >= state.sweep_at {
-            state.gone.retain(|_, sender| sender.receiver_count() > 0);
-            state.sweep_at = (state.gone.len() * 2).max(SWEEP_FIRST);
+        if state.closed.len() >= state.sweep_at {
+            state.closed.retain(|_, sender| sender.receiver_count() > 0);
+            state.sweep_at = (state.closed.len() * 2).max(SWEEP_THRESHOLD_MIN);
         }
-        state.gone.entry(cluster.clone()).or_insert_with(|| watch::Sender::new(false)).subscribe()
+        state.closed.entry(cluster.clone()).or_insert_with(|| watch::Sender::new(false)).subscribe()
     }
 }
 
@@ -192,27 +195,27 @@ mod tests {
     }
 
     #[test]
-    fn facts() {
+    fn indexes_logical_cluster_fields() {
         let clusters = Clusters::default();
         let annotations = json!({"kcp.io/path": "root:acme", "internal.tenancy.kcp.io/type": "root:universal", "core.kcp.io/inactive": "true"});
         put(&clusters, "one", Some(logical_cluster("Ready", annotations)));
-        let facts = clusters.get(&cluster("one")).unwrap();
-        assert!(facts.inactive && !facts.deleting && facts.phase == Phase::Ready);
-        assert_eq!(facts.kind.as_ref().unwrap().to_string(), "root:universal");
-        assert_eq!(facts.claimed_path.as_deref(), Some("root:acme"));
+        let info = clusters.get(&cluster("one")).unwrap();
+        assert!(info.inactive && !info.deleting && info.phase == Phase::Ready);
+        assert_eq!(info.workspace_type.as_ref().unwrap().to_string(), "root:universal");
+        assert_eq!(info.claimed_path.as_deref(), Some("root:acme"));
         put(&clusters, "one", None);
         assert!(clusters.get(&cluster("one")).is_none());
     }
 
     #[test]
-    fn an_inactive_cluster_ends_watches_of_all() {
+    fn inactive_cluster_closes_wildcard_watches() {
         let clusters = Clusters::default();
         put(&clusters, "one", Some(logical_cluster("Ready", json!({}))));
         let inactive = || Some(logical_cluster("Ready", json!({"core.kcp.io/inactive": "true"})));
-        let (before, other) = (clusters.some_inactive(), clusters.gone(&cluster("two")));
+        let (before, other) = (clusters.any_inactive(), clusters.closed_signal(&cluster("two")));
         put(&clusters, "one", inactive());
         assert!(*before.borrow() && !*other.borrow());
-        let during = clusters.some_inactive();
+        let during = clusters.any_inactive();
         put(&clusters, "one", inactive());
         put(&clusters, "two", Some(logical_cluster("Deleting", json!({}))));
         put(&clusters, "two", None);
@@ -223,19 +226,19 @@ mod tests {
     }
 
     #[test]
-    fn watches_end_once() {
+    fn closes_watches_once_per_transition() {
         let clusters = Clusters::default();
         put(&clusters, "one", Some(logical_cluster("Ready", json!({}))));
-        let before = clusters.gone(&cluster("one"));
+        let before = clusters.closed_signal(&cluster("one"));
         put(&clusters, "one", Some(logical_cluster("Terminating", json!({}))));
         assert!(!*before.borrow());
         put(&clusters, "one", Some(logical_cluster("Deleting", json!({}))));
         assert!(*before.borrow());
-        let during = clusters.gone(&cluster("one"));
+        let during = clusters.closed_signal(&cluster("one"));
         put(&clusters, "one", Some(logical_cluster("Deleting", json!({"a": "b"}))));
         assert!(!*during.borrow());
         put(&clusters, "one", None);
         assert!(*during.borrow());
-        assert!(clusters.state.read().gone.is_empty());
+        assert!(clusters.state.read().closed.is_empty());
     }
 }

@@ -1,7 +1,7 @@
-//! kcp's conditions: the list in an object's `status.conditions`.
+//! Reads and updates kcp's `status.conditions`.
 //!
-//! Rules: kcp `sdk/apis/third_party/conditions`: `Ready` comes first, the others by type; the
-//! transition time changes only when anything else of the condition does.
+//! Follows kcp's `sdk/apis/third_party/conditions`. `Ready` comes first, and the others are sorted
+//! by type. The transition time only changes when another field of the condition does.
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
@@ -14,12 +14,12 @@ use crate::names::condition::READY;
 pub struct Condition {
     #[serde(rename = "type")]
     pub kind: String,
-    /// `True`, `False`, `Unknown`.
+    /// `True`, `False` or `Unknown`.
     pub status: String,
-    /// `Error`, `Warning`, `Info`; empty unless the status is `False`.
+    /// `Error`, `Warning` or `Info`. Empty unless the status is `False`.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub severity: String,
-    /// RFC 3339, seconds.
+    /// An RFC 3339 timestamp with second precision.
     pub last_transition_time: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     pub reason: String,
@@ -49,7 +49,7 @@ impl Condition {
             == (&other.status, &other.severity, &other.reason, &other.message)
     }
 
-    /// Where it stands when conditions are merged: the worst first.
+    /// Returns the sort key for merging conditions. The most severe comes first.
     fn priority(&self) -> u8 {
         match (self.status.as_str(), self.severity.as_str()) {
             ("False", "Error") => 0,
@@ -62,7 +62,7 @@ impl Condition {
     }
 }
 
-/// All conditions of an object, as stored.
+/// Returns the conditions of an object in their stored order.
 pub fn list(object: &Object) -> Vec<Condition> {
     let stored = object.at(&["status", "conditions"]).and_then(Value::as_array);
     stored.into_iter().flatten().filter_map(|c| Condition::deserialize(c).ok()).collect()
@@ -76,8 +76,7 @@ pub fn is_true(object: &Object, kind: &str) -> bool {
     get(object, kind).is_some_and(|c| c.status == "True")
 }
 
-/// Sets one condition; `now` (RFC 3339, seconds) becomes its transition time if it says anything
-/// new.
+/// Sets a condition. If it changed, its transition time becomes `now`, an RFC 3339 timestamp.
 pub fn set(object: &mut Object, now: &str, mut condition: Condition) {
     let mut conditions = list(object);
     match conditions.iter_mut().find(|c| c.kind == condition.kind) {
@@ -101,7 +100,8 @@ pub fn remove(object: &mut Object, kind: &str) {
     store(object, conditions);
 }
 
-/// Sets `Ready` to the worst of the other conditions, or of those of `only`; without any, nothing.
+/// Sets `Ready` from the most severe of the other conditions, optionally restricted to the types in
+/// `only`. Does nothing if there are none.
 pub fn set_summary(object: &mut Object, now: &str, only: Option<&[&str]>) {
     let mut scope = list(object);
     scope.retain(|c| c.kind != READY && only.is_none_or(|only| only.contains(&c.kind.as_str())));
@@ -120,7 +120,7 @@ pub fn set_summary(object: &mut Object, now: &str, only: Option<&[&str]>) {
 
 fn store(object: &mut Object, mut conditions: Vec<Condition>) {
     conditions.sort_by(|a, b| (a.kind != READY, &a.kind).cmp(&(b.kind != READY, &b.kind)));
-    let list = serde_json::to_value(conditions).expect("conditions are plain data");
+    let list = serde_json::to_value(conditions).expect("conditions are serializable");
     object.map_mut(&["status"]).insert("conditions".into(), list);
 }
 

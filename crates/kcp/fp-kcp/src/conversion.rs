@@ -1,7 +1,8 @@
-//! `apis.kcp.io` between v1alpha1 and v1alpha2: APIExport and APIBinding.
+//! Converts APIExports and APIBindings between `apis.kcp.io` v1alpha1 and v1alpha2.
 //!
-//! Rules: kcp `sdk/apis/apis/v1alpha2/types_{apiexport,apibinding}_conversion.go`. What a version
-//! cannot say travels in annotations and comes back when the object is converted back.
+//! Follows kcp's `sdk/apis/apis/v1alpha2/types_{apiexport,apibinding}_conversion.go`. Fields that a
+//! version cannot represent are stored in annotations, and restored when the object is converted
+//! back.
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
@@ -23,29 +24,30 @@ const STATUS_EXPORT_CLAIMS_ALPHA1: &str =
 const STATUS_APPLIED_CLAIMS_ALPHA1: &str =
     "apis.v1alpha2.kcp.io/v1alpha1-status-applied-permission-claims";
 
-/// The conversion of a resource of `apis.kcp.io`; the others have one version.
-pub fn of(resource: &str) -> Option<ConvertFn> {
+/// Returns the conversion function for a resource in `apis.kcp.io`, or `None` if it has only one
+/// version.
+pub fn for_resource(resource: &str) -> Option<ConvertFn> {
     match resource {
-        "apiexports" => Some(export),
-        "apibindings" => Some(binding),
+        "apiexports" => Some(convert_export),
+        "apibindings" => Some(convert_binding),
         _ => None,
     }
 }
 
-fn export(object: &mut Object, from: &str, to: &str) -> Result<(), String> {
+fn convert_export(object: &mut Object, from: &str, to: &str) -> Result<(), String> {
     match (from, to) {
-        ("v1alpha1", "v1alpha2") => export_up(object)?,
-        ("v1alpha2", "v1alpha1") => export_down(object)?,
+        ("v1alpha1", "v1alpha2") => export_to_v1alpha2(object)?,
+        ("v1alpha2", "v1alpha1") => export_to_v1alpha1(object)?,
         _ => {}
     }
     finish(object, to);
     Ok(())
 }
 
-fn binding(object: &mut Object, from: &str, to: &str) -> Result<(), String> {
+fn convert_binding(object: &mut Object, from: &str, to: &str) -> Result<(), String> {
     match (from, to) {
-        ("v1alpha1", "v1alpha2") => binding_up(object)?,
-        ("v1alpha2", "v1alpha1") => binding_down(object)?,
+        ("v1alpha1", "v1alpha2") => binding_to_v1alpha2(object)?,
+        ("v1alpha2", "v1alpha1") => binding_to_v1alpha1(object)?,
         _ => {}
     }
     finish(object, to);
@@ -63,64 +65,72 @@ fn finish(object: &mut Object, to: &str) {
     }
 }
 
-fn export_down(object: &mut Object) -> Result<(), String> {
+fn export_to_v1alpha1(object: &mut Object) -> Result<(), String> {
     let stored = take_list(object, &["spec", "resources"]);
     let (crds, others): (Vec<_>, Vec<_>) = stored
         .into_iter()
         .flatten()
         .partition(|r| r["storage"].get("crd").is_some_and(|c| !c.is_null()));
-    carry(object, RESOURCE_SCHEMAS, &others);
+    save_in_annotation(object, RESOURCE_SCHEMAS, &others);
     if !crds.is_empty() {
         let names: Value = crds.into_iter().map(|mut r| r["schema"].take()).collect();
         object.map_mut(&["spec"]).insert("latestResourceSchemas".into(), names);
     }
     let Some(claims) = take_list(object, &["spec", "permissionClaims"]) else { return Ok(()) };
-    carry(object, PERMISSION_CLAIMS, &kept(&claims, has_verbs));
-    let mut claims: Vec<Value> = claims.iter().map(|c| plain(c, &[])).collect();
+    save_in_annotation(object, PERMISSION_CLAIMS, &filter_claims(&claims, has_verbs));
+    let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
     restore(object, PERMISSION_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
     put_list(object, &["spec"], "permissionClaims", claims);
     Ok(())
 }
 
-fn export_up(object: &mut Object) -> Result<(), String> {
+fn export_to_v1alpha2(object: &mut Object) -> Result<(), String> {
     let mut resources = Vec::new();
     let names = take_list(object, &["spec", "latestResourceSchemas"]);
     let had_names = names.is_some();
     for name in names.into_iter().flatten() {
         resources.push(resource_of(name.as_str().unwrap_or_default())?);
     }
-    let others = taken(object, RESOURCE_SCHEMAS, "schemas")?.unwrap_or_default();
+    let others = take_annotation(object, RESOURCE_SCHEMAS, "schemas")?.unwrap_or_default();
     if had_names || !others.is_empty() {
         resources.extend(others);
         put_list(object, &["spec"], "resources", resources);
     }
     let Some(claims) = take_list(object, &["spec", "permissionClaims"]) else {
-        taken(object, PERMISSION_CLAIMS, "claims")?;
+        take_annotation(object, PERMISSION_CLAIMS, "claims")?;
         return Ok(());
     };
-    carry(object, PERMISSION_CLAIMS_ALPHA1, &claims);
-    let mut claims: Vec<Value> = claims.iter().map(|c| plain(c, &[])).collect();
+    save_in_annotation(object, PERMISSION_CLAIMS_ALPHA1, &claims);
+    let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
     restore(object, PERMISSION_CLAIMS, &mut claims, &["verbs", "defaultSelector"])?;
     claims.iter_mut().for_each(default_verbs);
     put_list(object, &["spec"], "permissionClaims", claims);
     Ok(())
 }
 
-fn binding_down(object: &mut Object) -> Result<(), String> {
+fn binding_to_v1alpha1(object: &mut Object) -> Result<(), String> {
     if let Some(claims) = take_list(object, &["spec", "permissionClaims"]) {
-        carry(object, ACCEPTABLE_CLAIMS, &kept(&claims, has_verbs_or_selector));
+        save_in_annotation(
+            object,
+            ACCEPTABLE_CLAIMS,
+            &filter_claims(&claims, has_verbs_or_selector),
+        );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_all(c, &["state"])).collect();
         restore(object, PERMISSION_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
         put_list(object, &["spec"], "permissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "exportPermissionClaims"]) {
-        carry(object, STATUS_EXPORT_CLAIMS, &kept(&claims, has_verbs));
-        let mut claims: Vec<Value> = claims.iter().map(|c| plain(c, &[])).collect();
+        save_in_annotation(object, STATUS_EXPORT_CLAIMS, &filter_claims(&claims, has_verbs));
+        let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
         restore(object, STATUS_EXPORT_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
         put_list(object, &["status"], "exportPermissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "appliedPermissionClaims"]) {
-        carry(object, STATUS_APPLIED_CLAIMS, &kept(&claims, has_verbs_or_selector));
+        save_in_annotation(
+            object,
+            STATUS_APPLIED_CLAIMS,
+            &filter_claims(&claims, has_verbs_or_selector),
+        );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_all(c, &[])).collect();
         restore(object, STATUS_APPLIED_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
         put_list(object, &["status"], "appliedPermissionClaims", claims);
@@ -128,24 +138,33 @@ fn binding_down(object: &mut Object) -> Result<(), String> {
     Ok(())
 }
 
-fn binding_up(object: &mut Object) -> Result<(), String> {
-    let names_objects = |c: &Value| c["resourceSelector"].as_array().is_some_and(|l| !l.is_empty());
+fn binding_to_v1alpha2(object: &mut Object) -> Result<(), String> {
+    let has_resource_selector =
+        |c: &Value| c["resourceSelector"].as_array().is_some_and(|l| !l.is_empty());
     if let Some(claims) = take_list(object, &["spec", "permissionClaims"]) {
-        carry(object, PERMISSION_CLAIMS_ALPHA1, &kept(&claims, names_objects));
+        save_in_annotation(
+            object,
+            PERMISSION_CLAIMS_ALPHA1,
+            &filter_claims(&claims, has_resource_selector),
+        );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_selector(c, &["state"])).collect();
         restore(object, ACCEPTABLE_CLAIMS, &mut claims, &["verbs", "selector"])?;
         claims.iter_mut().for_each(default_verbs);
         put_list(object, &["spec"], "permissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "exportPermissionClaims"]) {
-        carry(object, STATUS_EXPORT_CLAIMS_ALPHA1, &claims);
-        let mut claims: Vec<Value> = claims.iter().map(|c| plain(c, &[])).collect();
+        save_in_annotation(object, STATUS_EXPORT_CLAIMS_ALPHA1, &claims);
+        let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
         restore(object, STATUS_EXPORT_CLAIMS, &mut claims, &["verbs"])?;
         claims.iter_mut().for_each(default_verbs);
         put_list(object, &["status"], "exportPermissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "appliedPermissionClaims"]) {
-        carry(object, STATUS_APPLIED_CLAIMS_ALPHA1, &kept(&claims, names_objects));
+        save_in_annotation(
+            object,
+            STATUS_APPLIED_CLAIMS_ALPHA1,
+            &filter_claims(&claims, has_resource_selector),
+        );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_selector(c, &[])).collect();
         restore(object, STATUS_APPLIED_CLAIMS, &mut claims, &["verbs", "selector"])?;
         claims.iter_mut().for_each(default_verbs);
@@ -154,7 +173,8 @@ fn binding_up(object: &mut Object) -> Result<(), String> {
     Ok(())
 }
 
-/// `prefix.resource.group` of a schema's name; group `core` is the core group.
+/// Builds an export resource from a schema name of the form `prefix.resource.group`. The group
+/// `core` means the core group.
 fn resource_of(schema: &str) -> Result<Value, String> {
     let mut parts = schema.splitn(3, '.').skip(1);
     let (Some(resource), Some(group)) = (parts.next(), parts.next()) else {
@@ -166,24 +186,25 @@ fn resource_of(schema: &str) -> Result<Value, String> {
     Ok(json!({"group": group, "name": resource, "schema": schema, "storage": {"crd": {}}}))
 }
 
-/// The members that both versions have.
-fn plain(claim: &Value, more: &[&str]) -> Value {
-    let members = ["group", "resource", "identityHash"].into_iter().chain(more.iter().copied());
-    members.filter_map(|m| Some((m.to_owned(), claim.get(m)?.clone()))).collect::<Object>().into()
+/// Copies the claim fields that both versions have, plus those in `extra`.
+fn common_fields(claim: &Value, extra: &[&str]) -> Value {
+    let fields = ["group", "resource", "identityHash"].into_iter().chain(extra.iter().copied());
+    fields.filter_map(|m| Some((m.to_owned(), claim.get(m)?.clone()))).collect::<Object>().into()
 }
 
-/// v1alpha1's `all` of a selector.
-fn with_all(claim: &Value, more: &[&str]) -> Value {
-    let mut out = plain(claim, more);
+/// Converts a claim to v1alpha1, mapping `selector.matchAll` to `all`.
+fn with_all(claim: &Value, extra: &[&str]) -> Value {
+    let mut out = common_fields(claim, extra);
     if claim["selector"]["matchAll"] == true {
         out["all"] = true.into();
     }
     out
 }
 
-/// v1alpha2's selector: whatever v1alpha1 said, it always meant everything.
-fn with_selector(claim: &Value, more: &[&str]) -> Value {
-    let mut out = plain(claim, more);
+/// Converts a claim to v1alpha2. The selector is `matchAll`, because in practice v1alpha1 claims
+/// always matched everything.
+fn with_selector(claim: &Value, extra: &[&str]) -> Value {
+    let mut out = common_fields(claim, extra);
     out["selector"] = json!({"matchAll": true});
     out
 }
@@ -202,42 +223,46 @@ fn has_verbs_or_selector(claim: &Value) -> bool {
     has_verbs(claim) || claim["selector"]["matchAll"] != true
 }
 
-fn kept(claims: &[Value], wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
-    claims.iter().filter(|c| wanted(c)).cloned().collect()
+fn filter_claims(claims: &[Value], predicate: impl Fn(&Value) -> bool) -> Vec<Value> {
+    claims.iter().filter(|c| predicate(c)).cloned().collect()
 }
 
-/// Keeps in an annotation what the version cannot say.
-fn carry(object: &mut Object, annotation: &str, list: &[Value]) {
+/// Stores data that the target version cannot represent in an annotation.
+fn save_in_annotation(object: &mut Object, annotation: &str, list: &[Value]) {
     if !list.is_empty() {
-        let text = serde_json::to_string(list).expect("JSON values print");
+        let text = serde_json::to_string(list).expect("JSON values are serializable");
         object.set_annotation(annotation, &text);
     }
 }
 
-/// Takes an annotation and reads it; `what` it holds is named in the error.
-fn taken(object: &mut Object, annotation: &str, what: &str) -> Result<Option<Vec<Value>>, String> {
+/// Removes an annotation and parses it. `description` is used in the error message.
+fn take_annotation(
+    object: &mut Object,
+    annotation: &str,
+    description: &str,
+) -> Result<Option<Vec<Value>>, String> {
     let Some(text) = object.remove_at(&["metadata", "annotations", annotation]) else {
         return Ok(None);
     };
     let text = text.as_str().unwrap_or_default();
     serde_json::from_str(text)
         .map(Some)
-        .map_err(|e| format!("failed to decode {what} from JSON: {e}"))
+        .map_err(|e| format!("failed to decode {description} from JSON: {e}"))
 }
 
-/// Gives `members` back to the claims that an annotation knows, and takes the annotation away.
+/// Restores `fields` of the matching claims from an annotation, and removes the annotation.
 fn restore(
     object: &mut Object,
     annotation: &str,
     claims: &mut [Value],
-    members: &[&str],
+    fields: &[&str],
 ) -> Result<(), String> {
-    for known in taken(object, annotation, "claims")?.unwrap_or_default() {
-        for claim in claims.iter_mut().filter(|c| same_resource(c, &known)) {
-            for member in members {
-                match (claim.as_object_mut(), known.get(member)) {
-                    (Some(claim), Some(value)) => claim.insert((*member).into(), value.clone()),
-                    (Some(claim), None) => claim.remove(*member),
+    for saved in take_annotation(object, annotation, "claims")?.unwrap_or_default() {
+        for claim in claims.iter_mut().filter(|c| same_resource(c, &saved)) {
+            for field in fields {
+                match (claim.as_object_mut(), saved.get(field)) {
+                    (Some(claim), Some(value)) => claim.insert((*field).into(), value.clone()),
+                    (Some(claim), None) => claim.remove(*field),
                     (None, _) => None,
                 };
             }
@@ -246,7 +271,8 @@ fn restore(
     Ok(())
 }
 
-/// Group, resource and identity are equal; absent is empty.
+/// Returns whether two claims have the same group, resource and identity. A missing field counts as
+/// empty.
 pub fn same_resource(a: &Value, b: &Value) -> bool {
     let text =
         |v: &'_ Value, key: &str| v.get(key).and_then(Value::as_str).unwrap_or("").to_owned();
@@ -260,8 +286,8 @@ fn take_list(object: &mut Object, path: &[&str]) -> Option<Vec<Value>> {
     }
 }
 
-fn put_list(object: &mut Object, at: &[&str], member: &str, list: Vec<Value>) {
-    object.map_mut(at).insert(member.into(), list.into());
+fn put_list(object: &mut Object, path: &[&str], field: &str, list: Vec<Value>) {
+    object.map_mut(path).insert(field.into(), list.into());
 }
 
 #[cfg(test)]
@@ -276,20 +302,20 @@ mod tests {
     }
 
     fn round_trip(resource: &str, value: Value, from: &str, to: &str) -> Value {
-        let convert = of(resource).unwrap();
-        let there = converted(convert, &value, from, to);
-        assert_eq!(there["apiVersion"], format!("apis.kcp.io/{to}"));
-        let mut back = object(converted(convert, &there, to, from));
-        // Going up always leaves v1alpha1's claims behind.
-        if let Some(Value::Object(left)) = back.remove_at(&["metadata", "annotations"]) {
-            let left: Object =
-                left.into_iter().filter(|(k, _)| !k.contains("/v1alpha1-")).collect();
-            if !left.is_empty() {
-                back.map_mut(&["metadata"]).insert("annotations".into(), left.into());
+        let convert = for_resource(resource).unwrap();
+        let intermediate = converted(convert, &value, from, to);
+        assert_eq!(intermediate["apiVersion"], format!("apis.kcp.io/{to}"));
+        let mut back = object(converted(convert, &intermediate, to, from));
+        // Converting to v1alpha2 always adds an annotation with the v1alpha1 claims.
+        if let Some(Value::Object(annotations)) = back.remove_at(&["metadata", "annotations"]) {
+            let annotations: Object =
+                annotations.into_iter().filter(|(k, _)| !k.contains("/v1alpha1-")).collect();
+            if !annotations.is_empty() {
+                back.map_mut(&["metadata"]).insert("annotations".into(), annotations.into());
             }
         }
-        assert_eq!(Value::Object(back), value, "through {there}");
-        there
+        assert_eq!(Value::Object(back), value, "through {intermediate}");
+        intermediate
     }
 
     #[test]
@@ -297,7 +323,7 @@ mod tests {
         let crd = json!({"group": "g.dev", "name": "widgets", "schema": "v1.widgets.g.dev", "storage": {"crd": {}}});
         let far = json!({"group": "g.dev", "name": "far", "schema": "v1.far.g.dev", "storage": {"virtual": {}}});
         let verbs = json!({"group": "", "resource": "secrets", "identityHash": "", "verbs": ["get"], "defaultSelector": {"matchAll": true}});
-        let there = round_trip(
+        let intermediate = round_trip(
             "apiexports",
             json!({
                 "apiVersion": "apis.kcp.io/v1alpha2", "metadata": {"name": "x"},
@@ -307,12 +333,12 @@ mod tests {
             "v1alpha2",
             "v1alpha1",
         );
-        assert_eq!(there["spec"]["latestResourceSchemas"], json!(["v1.widgets.g.dev"]));
+        assert_eq!(intermediate["spec"]["latestResourceSchemas"], json!(["v1.widgets.g.dev"]));
         assert_eq!(
-            there["spec"]["permissionClaims"],
+            intermediate["spec"]["permissionClaims"],
             json!([{"group": "", "resource": "secrets", "identityHash": ""}])
         );
-        let there = round_trip(
+        let intermediate = round_trip(
             "apiexports",
             json!({
                 "apiVersion": "apis.kcp.io/v1alpha1", "metadata": {"name": "x", "annotations": {"a": "b"}},
@@ -325,10 +351,10 @@ mod tests {
             "v1alpha2",
         );
         assert_eq!(
-            there["spec"]["resources"],
+            intermediate["spec"]["resources"],
             json!([{"group": "", "name": "pods", "schema": "v1.pods.core", "storage": {"crd": {}}}])
         );
-        assert_eq!(there["spec"]["permissionClaims"][0]["verbs"], json!(["*"]));
+        assert_eq!(intermediate["spec"]["permissionClaims"][0]["verbs"], json!(["*"]));
     }
 
     #[test]
@@ -356,7 +382,7 @@ mod tests {
             "v1alpha2",
             "v1alpha1",
         );
-        let there = round_trip(
+        let intermediate = round_trip(
             "apibindings",
             json!({
                 "apiVersion": "apis.kcp.io/v1alpha1", "metadata": {"name": "x"},
@@ -368,7 +394,7 @@ mod tests {
             "v1alpha1",
             "v1alpha2",
         );
-        for claim in there["spec"]["permissionClaims"].as_array().unwrap() {
+        for claim in intermediate["spec"]["permissionClaims"].as_array().unwrap() {
             assert_eq!(
                 (&claim["verbs"], &claim["selector"]),
                 (&json!(["*"]), &json!({"matchAll": true}))
@@ -377,16 +403,16 @@ mod tests {
     }
 
     #[test]
-    fn refusals() {
+    fn rejects_invalid_input() {
         let mut bad = object(json!({"spec": {"latestResourceSchemas": ["v1.pods"]}}));
         assert_eq!(
-            export(&mut bad, "v1alpha1", "v1alpha2").unwrap_err(),
+            convert_export(&mut bad, "v1alpha1", "v1alpha2").unwrap_err(),
             "invalid schema \"v1.pods\": must have at least 3 dot-separated segments"
         );
         let mut bad =
             object(json!({"metadata": {"annotations": {RESOURCE_SCHEMAS: "{"}}, "spec": {}}));
         assert!(
-            export(&mut bad, "v1alpha1", "v1alpha2")
+            convert_export(&mut bad, "v1alpha1", "v1alpha2")
                 .unwrap_err()
                 .starts_with("failed to decode schemas")
         );

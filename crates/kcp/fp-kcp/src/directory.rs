@@ -1,10 +1,11 @@
-//! Paths to clusters: `root:acme:team-a` is found by walking from the cluster `root` through the
-//! Workspaces `acme` and `team-a`.
+//! Resolves workspace paths to clusters. `root:acme:team-a` is resolved by starting at the cluster
+//! `root` and following the Workspaces `acme` and `team-a`.
 //!
-//! Rules: kcp `pkg/index`.
-//! Invariants: only Workspaces stored under the identity of root's own `tenancy.kcp.io` export
-//! count; a tenant's export of the same group makes no paths. A Workspace leads only to the cluster
-//! that belongs to it.
+//! Follows kcp's `pkg/index`.
+//!
+//! Invariants: only Workspaces stored under the identity of root's `tenancy.kcp.io` export are
+//! used, so a tenant's export of the same group cannot create paths. A Workspace only resolves to a
+//! cluster that it owns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,15 +13,15 @@ use std::sync::Arc;
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Identity, Segment};
 use fp_informer::{Entry, ObjectKey};
 use fp_object::meta::Meta;
-use fp_verbs::{Directory, Located};
+use fp_verbs::{ClusterLocation, Directory};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::api::{self, Phase, WorkspaceSpec};
-use crate::clusters::{Clusters, Facts, OwningWorkspace};
+use crate::clusters::{ClusterInfo, Clusters, OwningWorkspace};
 use crate::{hash, names};
 
-/// How deep workspaces may nest. More is a circle.
+/// The maximum nesting depth of workspaces. Anything deeper is assumed to be a cycle.
 const PATH_SEGMENTS_MAX: usize = 100;
 
 /// The shard's [`Directory`].
@@ -29,21 +30,21 @@ pub struct Paths {
     state: RwLock<State>,
 }
 
-type Parents = HashMap<ClusterName, HashMap<Arc<str>, Leaf>>;
+type Parents = HashMap<ClusterName, HashMap<Arc<str>, WorkspaceTarget>>;
 
 #[derive(Default)]
 struct State {
     /// `status.identityHash` of root's `tenancy.kcp.io` export.
     tenancy: Option<Segment>,
-    /// Identity, then parent cluster, then name.
+    /// Workspaces by identity, parent cluster and name.
     workspaces: HashMap<Segment, Parents>,
 }
 
-/// Where a Workspace leads.
-enum Leaf {
+/// The destination that a Workspace resolves to.
+enum WorkspaceTarget {
     Cluster {
         name: ClusterName,
-        /// The Workspace's own uid.
+        /// The UID of the Workspace.
         uid: Box<str>,
         phase: Phase,
     },
@@ -60,13 +61,13 @@ impl Paths {
         &self.clusters
     }
 
-    /// Takes in a Workspace of the table with this identity; `None` is a delete.
+    /// Updates the index for a Workspace stored under `identity`. `None` means that it was deleted.
     pub fn apply_workspace(&self, identity: &Segment, key: &ObjectKey, entry: Option<&Entry>) {
-        let leaf = entry.and_then(|e| leaf(&e.pick(LEAF_FROM)));
+        let target = entry.and_then(|e| workspace_target(&e.pick(TARGET_FIELDS)));
         let state = &mut *self.state.write();
-        if let Some(leaf) = leaf {
+        if let Some(target) = target {
             let parents = state.workspaces.entry(identity.clone()).or_default();
-            parents.entry(key.cluster.clone()).or_default().insert(key.name.clone(), leaf);
+            parents.entry(key.cluster.clone()).or_default().insert(key.name.clone(), target);
             return;
         }
         let Some(parents) = state.workspaces.get_mut(identity) else { return };
@@ -81,7 +82,7 @@ impl Paths {
         }
     }
 
-    /// Takes in an APIExport: which identity counts is read from root's.
+    /// Records the identity of root's `tenancy.kcp.io` export. Other exports are ignored.
     pub fn apply_export(&self, key: &ObjectKey, entry: Option<&Entry>) {
         if key.cluster != ClusterName::root() || &*key.name != names::group::TENANCY {
             return;
@@ -92,13 +93,13 @@ impl Paths {
             .map(Segment::Identity);
     }
 
-    /// The storage identity of Workspaces, once root's export has one.
+    /// Returns the storage identity of Workspaces, if root's export has one yet.
     pub fn tenancy_identity(&self) -> Option<Segment> {
         self.state.read().tenancy.clone()
     }
 
-    /// The cluster of a path or name, if it exists and is not another server's. What is stored in
-    /// an unavailable workspace still counts.
+    /// Resolves a path or name to an existing cluster on this server. Unavailable workspaces are
+    /// resolved too, because their objects are still valid.
     pub fn find(&self, path: &str) -> Option<ClusterName> {
         let path = ClusterPath::parse(path).ok()?;
         match path.as_name() {
@@ -107,22 +108,24 @@ impl Paths {
         }
     }
 
-    /// The path of a workspace, made of the Workspaces above it. `None` if it does not exist.
+    /// Builds a cluster's path from its ancestor Workspaces. Returns `None` if the cluster does not
+    /// exist.
     ///
-    /// What a cluster says about its own path counts only if the path leads there, as for home
-    /// workspaces, which have no Workspace. Other clusters are called by their name.
+    /// The path annotation of the topmost cluster is only used if it resolves back to that cluster,
+    /// as it does for home workspaces, which have no Workspace object. Otherwise the path starts
+    /// with the cluster's name.
     pub fn path(&self, cluster: &ClusterName) -> Option<String> {
         let mut top = cluster.clone();
-        let mut facts = self.clusters.get(cluster)?;
+        let mut info = self.clusters.get(cluster)?;
         let mut names = Vec::new();
-        while let Some(owner) = self.owner(&top, &facts)
-            && let Some(above) = self.clusters.get(&owner.cluster)
+        while let Some(owner) = self.owner(&top, &info)
+            && let Some(parent) = self.clusters.get(&owner.cluster)
             && names.len() < PATH_SEGMENTS_MAX
         {
             names.push(owner.name.clone());
-            (top, facts) = (owner.cluster.clone(), above);
+            (top, info) = (owner.cluster.clone(), parent);
         }
-        let claimed = facts.claimed_path.as_deref();
+        let claimed = info.claimed_path.as_deref();
         let claimed = claimed.filter(|path| self.find(path).as_ref() == Some(&top));
         let mut path = claimed.unwrap_or(top.as_str()).to_owned();
         for name in names.iter().rev() {
@@ -132,45 +135,44 @@ impl Paths {
         Some(path)
     }
 
-    /// The Workspace that a cluster names as its owner, if that agrees.
-    fn owner(&self, cluster: &ClusterName, facts: &Facts) -> Option<OwningWorkspace> {
-        let owner = facts.owner.as_ref()?;
+    /// Returns a cluster's owner, provided that the Workspace also refers back to the cluster.
+    fn owner(&self, cluster: &ClusterName, info: &ClusterInfo) -> Option<OwningWorkspace> {
+        let owner = info.owner.as_ref()?;
         let state = self.state.read();
         let workspaces = state.workspaces.get(state.tenancy.as_ref()?)?;
-        let leaf = workspaces.get(&owner.cluster)?.get(&*owner.name)?;
-        let agrees =
-            matches!(leaf, Leaf::Cluster { name, uid, .. } if name == cluster && *uid == owner.uid);
-        agrees.then(|| owner.clone())
+        let target = workspaces.get(&owner.cluster)?.get(&*owner.name)?;
+        let is_confirmed = matches!(target, WorkspaceTarget::Cluster { name, uid, .. } if name == cluster && *uid == owner.uid);
+        is_confirmed.then(|| owner.clone())
     }
 
-    /// The phase of every Workspace that has a cluster.
+    /// Returns the phase of every Workspace that has a cluster.
     pub fn workspace_phases(&self) -> Vec<Phase> {
         let state = self.state.read();
         let parents = state.tenancy.as_ref().and_then(|identity| state.workspaces.get(identity));
-        let leaves = parents.into_iter().flat_map(HashMap::values).flat_map(HashMap::values);
-        let phase = |leaf: &Leaf| match leaf {
-            Leaf::Cluster { phase, .. } => *phase,
-            Leaf::Mount(_) => Phase::Ready,
-            Leaf::Unavailable => Phase::Unavailable,
+        let targets = parents.into_iter().flat_map(HashMap::values).flat_map(HashMap::values);
+        let phase = |target: &WorkspaceTarget| match target {
+            WorkspaceTarget::Cluster { phase, .. } => *phase,
+            WorkspaceTarget::Mount(_) => Phase::Ready,
+            WorkspaceTarget::Unavailable => Phase::Unavailable,
         };
-        leaves.map(phase).collect()
+        targets.map(phase).collect()
     }
 
-    /// Whether all content of a cluster is being deleted.
+    /// Returns whether a cluster's content is being deleted.
     pub fn is_being_emptied(&self, cluster: &ClusterName) -> bool {
-        self.clusters.get(cluster).is_some_and(|facts| facts.phase == Phase::Deleting)
+        self.clusters.get(cluster).is_some_and(|info| info.phase == Phase::Deleting)
     }
 
-    fn cluster(&self, name: ClusterName) -> Located {
+    fn cluster(&self, name: ClusterName) -> ClusterLocation {
         let inactive = self.clusters.get(&name).is_some_and(|f| f.inactive);
-        Located::Cluster { inactive, name }
+        ClusterLocation::Cluster { inactive, name }
     }
 
     fn walk(
         &self,
         path: &ClusterPath,
         enter_unavailable: bool,
-    ) -> Option<Result<ClusterName, Located>> {
+    ) -> Option<Result<ClusterName, ClusterLocation>> {
         let mut segments = path.segments();
         let first = segments.next()?;
         let mut cluster = match first {
@@ -183,43 +185,45 @@ impl Paths {
         let mut segments = segments.peekable();
         while let Some(segment) = segments.next() {
             match workspaces?.get(&cluster)?.get(segment)? {
-                Leaf::Cluster { phase: Phase::Scheduling, .. } => return None,
-                Leaf::Cluster { phase: Phase::Unavailable, .. } if !enter_unavailable => {
-                    return Some(Err(Located::Unavailable));
+                WorkspaceTarget::Cluster { phase: Phase::Scheduling, .. } => return None,
+                WorkspaceTarget::Cluster { phase: Phase::Unavailable, .. }
+                    if !enter_unavailable =>
+                {
+                    return Some(Err(ClusterLocation::Unavailable));
                 }
-                Leaf::Cluster { name, uid, .. } => {
-                    let facts = self.clusters.get(name)?;
-                    facts.owner.as_ref().filter(|owner| owner.uid == *uid)?;
+                WorkspaceTarget::Cluster { name, uid, .. } => {
+                    let info = self.clusters.get(name)?;
+                    info.owner.as_ref().filter(|owner| owner.uid == *uid)?;
                     cluster = name.clone();
                 }
-                // Below a mount, the other server knows.
-                Leaf::Mount(url) => {
+                // The mounted server resolves the rest of the path.
+                WorkspaceTarget::Mount(url) => {
                     let rest: String = segments.map(|s| format!(":{s}")).collect();
-                    return Some(Err(Located::Mount(format!("{url}{rest}"))));
+                    return Some(Err(ClusterLocation::Mount(format!("{url}{rest}"))));
                 }
-                Leaf::Unavailable => return Some(Err(Located::Unavailable)),
+                WorkspaceTarget::Unavailable => return Some(Err(ClusterLocation::Unavailable)),
             }
         }
         Some(Ok(cluster))
     }
 }
 
-/// The members that [`leaf`] looks at.
-const LEAF_FROM: &[&[&str]] =
+/// The fields that [`workspace_target`] needs.
+const TARGET_FIELDS: &[&[&str]] =
     &[&["metadata", "annotations"], &["metadata", "uid"], &["spec"], &["status", "phase"]];
 
-fn leaf(workspace: &fp_object::Object) -> Option<Leaf> {
-    let spec: WorkspaceSpec = api::part(workspace, "spec");
+fn workspace_target(workspace: &fp_object::Object) -> Option<WorkspaceTarget> {
+    let spec: WorkspaceSpec = api::parse_field(workspace, "spec");
     let phase = Phase::of(workspace);
     match (phase, spec.mount) {
-        (_, None) => Some(Leaf::Cluster {
+        (_, None) => Some(WorkspaceTarget::Cluster {
             name: api::assigned_cluster(workspace)?,
             uid: workspace.uid().into(),
             phase,
         }),
         (Phase::Scheduling, Some(_)) => None,
-        (Phase::Unavailable, Some(_)) => Some(Leaf::Unavailable),
-        (_, Some(_)) => (!spec.url.is_empty()).then(|| Leaf::Mount(spec.url.into())),
+        (Phase::Unavailable, Some(_)) => Some(WorkspaceTarget::Unavailable),
+        (_, Some(_)) => (!spec.url.is_empty()).then(|| WorkspaceTarget::Mount(spec.url.into())),
     }
 }
 
@@ -236,14 +240,14 @@ impl Directory for Paths {
         Gvr::new(names::group::CORE, "v1alpha1", "logicalclusters")
     }
 
-    fn locate(&self, path: &ClusterPath) -> Located {
+    fn locate(&self, path: &ClusterPath) -> ClusterLocation {
         if let Some(name) = path.as_name() {
             return self.cluster(name);
         }
         match self.walk(path, false) {
             Some(Ok(name)) => self.cluster(name),
             Some(Err(located)) => located,
-            None => Located::Unknown,
+            None => ClusterLocation::Unknown,
         }
     }
 
@@ -251,22 +255,23 @@ impl Directory for Paths {
         self.path(cluster)
     }
 
-    fn ends(&self, scope: &ClusterScope, gr: &Gr) -> Option<watch::Receiver<bool>> {
-        // A LogicalCluster is followed into and out of its end
+    fn watch_stop_signal(&self, scope: &ClusterScope, gr: &Gr) -> Option<watch::Receiver<bool>> {
+        // Watches of LogicalClusters stay open while a cluster is inactive or being deleted
         // (`pkg/server/filters/perclustercontext.go`).
         if is_logical_clusters(gr) {
             return None;
         }
         Some(match scope {
-            ClusterScope::One(cluster) => self.clusters.gone(cluster),
-            ClusterScope::All => self.clusters.some_inactive(),
+            ClusterScope::One(cluster) => self.clusters.closed_signal(cluster),
+            ClusterScope::All => self.clusters.any_inactive(),
         })
     }
 
-    fn accepts(&self, cluster: &ClusterName, gr: &Gr) -> bool {
+    fn allows_create(&self, cluster: &ClusterName, gr: &Gr) -> bool {
         match self.clusters.get(cluster) {
-            Some(facts) => facts.phase != Phase::Deleting,
-            // A cluster begins with its LogicalCluster. Those of the server itself never end.
+            Some(info) => info.phase != Phase::Deleting,
+            // The first object in a cluster must be its LogicalCluster. The server's own clusters
+            // always exist.
             None => {
                 cluster.is_system() || *cluster == ClusterName::root() || is_logical_clusters(gr)
             }
@@ -300,28 +305,28 @@ mod tests {
 
     fn locate(paths: &Paths, path: &str) -> String {
         match paths.locate(&ClusterPath::parse(path).unwrap()) {
-            Located::Cluster { name, .. } => name.to_string(),
-            Located::Mount(url) => url,
-            Located::Unavailable => "unavailable".into(),
-            Located::Unknown => "unknown".into(),
+            ClusterLocation::Cluster { name, .. } => name.to_string(),
+            ClusterLocation::Mount(url) => url,
+            ClusterLocation::Unavailable => "unavailable".into(),
+            ClusterLocation::Unknown => "unknown".into(),
         }
     }
 
     #[test]
-    fn inactivity_ends_watches_but_of_the_logical_cluster() {
+    fn inactivity_closes_watches_except_on_logical_clusters() {
         let clusters = Arc::new(Clusters::default());
-        let at = key("c-acme", "", "cluster");
+        let object_key = key("c-acme", "", "cluster");
         let put = |annotations: serde_json::Value| {
             let object = json!({"metadata": {"name": "cluster", "annotations": annotations}});
-            clusters.apply(&at, Some(&entry(&at, object)));
+            clusters.apply(&object_key, Some(&entry(&object_key, object)));
         };
         put(json!({}));
         let paths = Paths::new(clusters.clone());
         let one = |name: &str| ClusterScope::One(ClusterName::parse(name).unwrap());
         let scopes = [one("c-acme"), ClusterScope::All, one("c-other"), one("system:admin")];
         let watched = [Gr::new("", "configmaps"), Gr::new("core.kcp.io", "logicalclusters")];
-        let asked = |gr: &Gr| scopes.clone().map(|scope| paths.ends(&scope, gr));
-        let receivers = [asked(&watched[0]), asked(&watched[1])];
+        let subscribe = |gr: &Gr| scopes.clone().map(|scope| paths.watch_stop_signal(&scope, gr));
+        let receivers = [subscribe(&watched[0]), subscribe(&watched[1])];
         put(json!({"core.kcp.io/inactive": "true"}));
         let ended = receivers.map(|all| all.map(|r| r.map(|r| *r.borrow())));
         let none = [None; 4];
@@ -369,7 +374,7 @@ mod tests {
         );
         workspace(&paths, "foreign", "c-acme", "trap", "Ready", json!({"cluster": "c-team"}));
         workspace(&paths, "id", "v1u4alow0iv9", "team-a", "Ready", json!({"cluster": "c-team"}));
-        // Workspaces of other names that claim the same cluster.
+        // Other Workspaces that claim a cluster they do not own.
         workspace(&paths, "id", "root", "thief", "Ready", json!({"cluster": "c-team"}));
         workspace(&paths, "id", "root", "usurper", "Ready", json!({"cluster": "root"}));
         for (path, want) in [

@@ -1,7 +1,9 @@
-//! kcp's hashes: names, labels and suffixes that clients and other kcp servers derive themselves.
+//! kcp's hash functions for names, labels and suffixes. Clients and other kcp servers compute the
+//! same values.
 //!
-//! Rules: kcp's `apimachinery/pkg/util/crypto` (big-endian number in base 36 or 62, digits
-//! `0-9a-zA-Z`) over SHA-224. "Padded" means one `0` for every leading zero byte.
+//! Follows kcp's `apimachinery/pkg/util/crypto`: a SHA-224 digest is encoded as a big-endian number
+//! in base 36 or 62, with the digits `0-9a-zA-Z`. The padded form has one `0` for every leading
+//! zero byte.
 
 use fp_base::ClusterName;
 use sha2::{Digest, Sha224, Sha256};
@@ -12,15 +14,15 @@ const DIGITS: &[u8; 62] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOP
 const CLUSTER_NAME_CHARS: usize = 16;
 /// Length of the shard hash.
 const SHARD_HASH_CHARS: usize = 8;
-/// Hex digits of an initializer that fit into a label key after its prefix.
+/// The number of hex digits of an initializer's hash that fit in a label key after the prefix.
 const INITIALIZER_KEY_CHARS: usize = 35;
-/// The same for a terminator, whose prefix is one shorter.
+/// The equivalent for a terminator, whose prefix is one character shorter.
 const TERMINATOR_KEY_CHARS: usize = 36;
-/// How much of an export's name goes into the name of its default binding.
+/// The maximum length of the export name within the name of a default binding.
 const BINDING_EXPORT_CHARS: usize = 247;
 const BINDING_SUFFIX_CHARS: usize = 5;
 
-/// The number that `bytes` are, big-endian, in `base` (36 or 62). Leading zero bytes are lost.
+/// Encodes `bytes` as a big-endian number in `base` (36 or 62). Leading zero bytes are dropped.
 pub fn encode(base: u32, bytes: &[u8]) -> String {
     let mut digits = Vec::new();
     let mut rest = bytes.to_vec();
@@ -41,7 +43,7 @@ pub fn encode(base: u32, bytes: &[u8]) -> String {
     String::from_utf8(digits).expect("digits are ASCII")
 }
 
-/// [`encode`], with one `0` in front for every leading zero byte.
+/// Like [`encode`], but prepends a `0` for every leading zero byte.
 pub fn encode_padded(base: u32, bytes: &[u8]) -> String {
     let zeros = bytes.iter().take_while(|b| **b == 0).count();
     let mut out = "0".repeat(zeros);
@@ -65,24 +67,24 @@ pub fn base36_sha224(text: &str) -> String {
     encode_padded(36, &sha224(text))
 }
 
-/// The annotation `internal.tenancy.kcp.io/shard` of a workspace on `shard`.
+/// Returns the `internal.tenancy.kcp.io/shard` annotation value for a workspace on `shard`.
 pub fn shard_hash(shard: &str) -> String {
     base36_sha224(shard)[..SHARD_HASH_CHARS].to_owned()
 }
 
-/// The label `internal.apis.kcp.io/export` of a binding to `export` of `cluster`.
+/// Returns the `internal.apis.kcp.io/export` label value for a binding to `export` in `cluster`.
 pub fn export_label(cluster: &ClusterName, export: &str) -> String {
     base62_sha224(&format!("{cluster}:{export}"))
 }
 
-/// The label key under which `export` of `cluster` claims objects.
+/// Returns the label key that marks objects claimed by `export` in `cluster`.
 pub fn claim_label_key(cluster: &ClusterName, export: &str) -> String {
     format!("{}{}", crate::names::CLAIM_LABEL_PREFIX, export_label(cluster, export))
 }
 
-/// The value of that label: a hash of the claim without verbs and selectors.
+/// Returns the value of a claim label, which is a hash of the claim without verbs and selectors.
 pub fn claim_label_value(group: &str, resource: &str, identity: &str) -> String {
-    // kcp hashes the Go encoding of its struct: empty strings are left out, nil verbs are not.
+    // kcp hashes the Go JSON encoding of its struct, which omits empty strings but not nil verbs.
     let quote = |text: &str| serde_json::Value::from(text).to_string();
     let mut json = String::from("{");
     if !group.is_empty() {
@@ -96,32 +98,32 @@ pub fn claim_label_value(group: &str, resource: &str, identity: &str) -> String 
     base62_sha224(&json)
 }
 
-/// The value that an APIBinding carries under its own export's claim key.
+/// Returns the claim label value that an APIBinding has for its own export.
 pub fn reflexive_claim_value() -> String {
     let bytes: Vec<u8> = (0..28).map(|i| i % 10).collect();
     encode(62, &bytes)
 }
 
-/// The name of the binding that a workspace gets by default for an export.
+/// Returns the name of a workspace's default binding to an export.
 pub fn default_binding_name(cluster: &ClusterName, export_path: &str, export: &str) -> String {
     let hash = base62_sha224(&format!("{cluster}|{export_path}|{export}")).to_lowercase();
     let end = export.floor_char_boundary(BINDING_EXPORT_CHARS);
     format!("{}-{}", &export[..end], &hash[..BINDING_SUFFIX_CHARS])
 }
 
-/// The label (key, value) of a LogicalCluster on which `initializer` still has to act.
+/// Returns the label key and value that mark a LogicalCluster as waiting for `initializer`.
 pub fn initializer_label(initializer: &str) -> (String, String) {
     let hash = hex::encode(sha224(initializer));
     (format!("{}{}", crate::names::INITIALIZER_LABEL_PREFIX, &hash[..INITIALIZER_KEY_CHARS]), hash)
 }
 
-/// The label (key, value) of a LogicalCluster on which `terminator` still has to act.
+/// Returns the label key and value that mark a LogicalCluster as waiting for `terminator`.
 pub fn terminator_label(terminator: &str) -> (String, String) {
     let hash = hex::encode(sha224(terminator));
     (format!("{}{}", crate::names::TERMINATOR_LABEL_PREFIX, &hash[..TERMINATOR_KEY_CHARS]), hash)
 }
 
-/// A new cluster's name: random, never a function of the path.
+/// Generates a random cluster name. Names are never derived from the path.
 pub fn random_cluster_name() -> ClusterName {
     let mut token = [0u8; 32];
     getrandom::fill(&mut token).expect("the system has a source of randomness");
@@ -130,20 +132,21 @@ pub fn random_cluster_name() -> ClusterName {
     ClusterName::parse(&text[..CLUSTER_NAME_CHARS]).expect("base 36 digits are a cluster name")
 }
 
-/// Whether a name can be one of [`random_cluster_name`]. Names of home workspaces are shorter, and
-/// those of system clusters have a colon.
+/// Returns whether [`random_cluster_name`] could have generated a name. Home cluster names are
+/// shorter, and system cluster names contain a colon.
 pub fn is_random_cluster_name(name: &ClusterName) -> bool {
     let text = name.as_str();
     text.len() == CLUSTER_NAME_CHARS
         && text.bytes().all(|b| b.is_ascii_digit() || b.is_ascii_lowercase())
 }
 
-/// The cluster of a user's home workspace. `None` where the hash makes no valid name (one of 2^59).
+/// Returns the cluster of a user's home workspace, or `None` if the hash is not a valid name (1 in
+/// 2^59).
 pub fn home_cluster_name(user: &str) -> Option<ClusterName> {
     ClusterName::parse(&encode_padded(36, &sha224(user)[..8])).ok()
 }
 
-/// A new export's secret key: 256 random bits, base64 without padding (`pkg/identity`).
+/// Generates an export's identity key: 256 random bits in unpadded base64 (`pkg/identity`).
 pub fn random_identity_key() -> String {
     use base64::Engine as _;
     let mut token = [0u8; 32];
@@ -151,7 +154,7 @@ pub fn random_identity_key() -> String {
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(token)
 }
 
-/// The identity that a secret key gives: the hex SHA-256.
+/// Returns the identity for a key, which is its SHA-256 in hex.
 pub fn identity_hash(key: &[u8]) -> String {
     hex::encode(Sha256::digest(key))
 }

@@ -1,4 +1,4 @@
-//! All that this crate keeps in memory, fed by one observer of the informer.
+//! This crate's in-memory indexes, and the informer observers that feed them.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use fp_schema::ResourceInfo;
 use crate::admission::TypeLookup;
 use crate::admission::counts::{ObjectCounts, SizeLimits};
 use crate::api::{self, ApiExportSpec, WorkspaceTypeSpec};
-use crate::authorizer::Workspaces;
+use crate::authorizer::WorkspaceAuthorizer;
 use crate::clusters::Clusters;
 use crate::directory::Paths;
-use crate::named::{Named, NamedIndex};
+use crate::named::{NamedIndex, NamedObject};
 use crate::names::group;
 use crate::resolver::Tiers;
 
@@ -33,11 +33,11 @@ pub struct Indexes {
 }
 
 fn spec<T: for<'a> serde::Deserialize<'a> + Default>(object: &Object) -> T {
-    api::part(object, "spec")
+    api::parse_field(object, "spec")
 }
 
 impl Indexes {
-    /// `builtins` in discovery order.
+    /// `builtins` must be in discovery order.
     pub fn new(builtins: Vec<Arc<ResourceInfo>>, sizes: SizeLimits) -> Self {
         let clusters = Arc::new(Clusters::default());
         Self {
@@ -51,16 +51,17 @@ impl Indexes {
         }
     }
 
-    /// Follows the informer from now on.
+    /// Subscribes the indexes to the informer.
     pub fn observe(&self, informer: &Informer) {
-        // An observer that panics is called again for the same change, which must be counted once.
+        // Count objects in a separate observer. An observer that panics is called again with the
+        // same change, which must not be counted twice.
         let objects = self.objects.clone();
         informer.observe(None, Arc::new(move |table, change| objects.apply(&table.gr, change)));
         let indexes = self.clone();
         informer.observe(None, Arc::new(move |table, change| indexes.apply(table, change)));
     }
 
-    /// Takes in one change of any table, in all indexes but the count of objects.
+    /// Applies a change to all indexes except the object counts.
     pub fn apply(&self, table: &TableId, change: &Change) {
         let key = &change.entry.key;
         let entry = (change.kind != ChangeKind::Deleted).then_some(&*change.entry);
@@ -78,7 +79,7 @@ impl Indexes {
             }
             (group::TENANCY, "workspacetypes") => self.types.apply(&table.segment, key, entry),
             (group::RBAC, resource) if table.segment == Segment::Builtin => {
-                if let Some(kind) = rbac::Kind::of(resource) {
+                if let Some(kind) = rbac::RbacKind::from_resource(resource) {
                     self.rbac.apply(kind, key, entry);
                 }
             }
@@ -86,7 +87,8 @@ impl Indexes {
         }
     }
 
-    /// WorkspaceTypes of root's own export, by path (or cluster name) and name.
+    /// Returns a function that finds a WorkspaceType by path (or cluster name) and name. It only
+    /// sees types stored under the identity of root's export.
     pub fn type_lookup(&self) -> TypeLookup {
         let (types, paths) = (self.types.clone(), self.paths.clone());
         Arc::new(move |path, name| {
@@ -96,13 +98,13 @@ impl Indexes {
                 return Some(found);
             }
             // Older versions stored whatever path the workspace claimed.
-            Some(Arc::new(Named { path, ..(*found).clone() }))
+            Some(Arc::new(NamedObject { path, ..(*found).clone() }))
         })
     }
 
-    /// The authorizer of everyone but `system:masters`.
-    pub fn authorizer(&self) -> Workspaces {
-        Workspaces {
+    /// Returns the authorizer for all users except `system:masters`.
+    pub fn authorizer(&self) -> WorkspaceAuthorizer {
+        WorkspaceAuthorizer {
             clusters: self.clusters.clone(),
             rbac: self.rbac.clone(),
             tiers: self.tiers.clone(),

@@ -1,8 +1,8 @@
-//! What makes it kcp: its API types, the tiers of resource definitions, the path index, binding,
-//! authorizers, admission, and the content that a new server starts with.
+//! The kcp-specific parts of the server: API types, tiers of resource definitions, the path index,
+//! API binding, authorizers, admission, and the content that a new server starts with.
 //!
-//! Invariants: decisions here are pure or answer from memory; nothing waits, nothing is spawned.
-//! Deliberately absent: tasks, queues, sockets.
+//! Invariant: decisions in this crate are pure or based on in-memory state. It has no tasks, queues
+//! or sockets.
 
 pub mod admission;
 pub mod api;

@@ -1,4 +1,5 @@
-//! Objects that others refer to by workspace path and name: WorkspaceTypes and APIExports.
+//! An index of objects that are referenced by workspace path and name: WorkspaceTypes and
+//! APIExports.
 //!
 //! Invariant: objects are looked up by the cluster in which they are stored. Callers resolve a path
 //! through the workspace tree (`directory::Paths`) first.
@@ -14,9 +15,9 @@ use parking_lot::RwLock;
 
 use crate::names;
 
-/// One object and where it is.
+/// An indexed object and its location.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Named<T> {
+pub struct NamedObject<T> {
     pub cluster: ClusterName,
     /// Annotation `kcp.io/path`; empty until it is set.
     pub path: String,
@@ -24,9 +25,9 @@ pub struct Named<T> {
     pub value: T,
 }
 
-impl<T> Named<T> {
-    /// `path:name`, as messages and aliases have it.
-    pub fn qualified(&self) -> String {
+impl<T> NamedObject<T> {
+    /// Returns `path:name`, the form used in messages and aliases.
+    pub fn qualified_name(&self) -> String {
         format!("{}:{}", self.path, self.name)
     }
 }
@@ -34,24 +35,24 @@ impl<T> Named<T> {
 /// An index of one kind, fed by an informer observer.
 pub struct NamedIndex<T> {
     read: fn(&Object) -> T,
-    /// By storage segment (an identity, or `customresources`): a tenant's own export of a group
-    /// of kcp's is another kind.
+    /// One table per storage segment (an identity, or `customresources`). If a tenant exports one
+    /// of kcp's groups, its objects are a separate kind.
     tables: RwLock<HashMap<Segment, Table<T>>>,
 }
 
-type Table<T> = HashMap<(ClusterName, Arc<str>), Arc<Named<T>>>;
+type Table<T> = HashMap<(ClusterName, Arc<str>), Arc<NamedObject<T>>>;
 
 impl<T> NamedIndex<T> {
     pub fn new(read: fn(&Object) -> T) -> Self {
         Self { read, tables: RwLock::default() }
     }
 
-    /// Takes in an object of the table with this segment; `None` is a delete.
+    /// Updates the index for an object in `segment`. `None` means that it was deleted.
     pub fn apply(&self, segment: &Segment, key: &ObjectKey, entry: Option<&Entry>) {
-        let at = (key.cluster.clone(), key.name.clone());
+        let index_key = (key.cluster.clone(), key.name.clone());
         let named = entry.map(|e| {
             let object = e.object();
-            Arc::new(Named {
+            Arc::new(NamedObject {
                 cluster: key.cluster.clone(),
                 path: object.annotation(names::PATH).unwrap_or_default().to_owned(),
                 name: key.name.clone(),
@@ -60,11 +61,11 @@ impl<T> NamedIndex<T> {
         });
         let tables = &mut *self.tables.write();
         if let Some(named) = named {
-            tables.entry(segment.clone()).or_default().insert(at, named);
+            tables.entry(segment.clone()).or_default().insert(index_key, named);
             return;
         }
         let Some(table) = tables.get_mut(segment) else { return };
-        table.remove(&at);
+        table.remove(&index_key);
         if table.is_empty() {
             tables.remove(segment);
         }
@@ -75,7 +76,7 @@ impl<T> NamedIndex<T> {
         segment: &Segment,
         cluster: &ClusterName,
         name: &str,
-    ) -> Option<Arc<Named<T>>> {
+    ) -> Option<Arc<NamedObject<T>>> {
         self.tables.read().get(segment)?.get(&(cluster.clone(), name.into())).cloned()
     }
 }
@@ -87,20 +88,27 @@ mod tests {
     use crate::testing::{cluster, entry, key};
     use serde_json::json;
 
-    fn put(index: &NamedIndex<i64>, segment: &str, at: &str, path: &str, generation: i64) {
-        let key = key(at, "", "t");
+    fn put(
+        index: &NamedIndex<i64>,
+        segment: &str,
+        cluster_name: &str,
+        path: &str,
+        generation: i64,
+    ) {
+        let key = key(cluster_name, "", "t");
         let object = json!({"metadata": {"name": "t", "generation": generation, "annotations": {names::PATH: path}}});
         index.apply(&identity(segment), &key, Some(&entry(&key, object)));
     }
 
-    /// An object may claim any path; it is found only where it is stored.
+    /// An object is only found in the cluster that stores it, whatever path it claims.
     #[test]
     fn found_by_cluster() {
         let index = NamedIndex::new(|o| o.generation());
         put(&index, "id", "c1", "root:a", 1);
         put(&index, "id", "c2", "root:a", 2);
         put(&index, "other", "c3", "root:a", 9);
-        let get = |at| index.get(&identity("id"), &cluster(at), "t").map(|n| n.value);
+        let get =
+            |cluster_name| index.get(&identity("id"), &cluster(cluster_name), "t").map(|n| n.value);
         assert_eq!((get("c1"), get("c2"), get("c3")), (Some(1), Some(2), None));
         index.apply(&identity("id"), &key("c1", "", "t"), None);
         assert_eq!((get("c1"), get("c2")), (None, Some(2)));

@@ -1,10 +1,10 @@
-//! The annotations, labels, finalizers, groups, verbs and cluster names that kcp's parts agree on.
+//! kcp's well-known annotations, labels, finalizers, groups, verbs and cluster names.
 //!
 //! Sources: kcp `sdk/apis/**` and the constants of its controllers and admission plugins.
 
 pub use fp_base::well_known::{BOUND_CRD, CLUSTER, PATH, VALIDATE_NAME};
 
-/// Clusters that every shard has for itself: `system:<one of these>`.
+/// The shard-local system clusters, without the `system:` prefix.
 pub mod system {
     pub const ADMIN: &str = "admin";
     pub const SYSTEM_CRDS: &str = "system-crds";
@@ -23,22 +23,23 @@ pub mod group {
     pub const RBAC: &str = "rbac.authorization.k8s.io";
 }
 
-/// The name of the one LogicalCluster object of a cluster.
+/// The name of each cluster's singleton LogicalCluster object.
 pub const LOGICAL_CLUSTER: &str = "cluster";
 pub const SHARD: &str = "core.kcp.io/shard";
-/// `true`: only `/openapi` and the LogicalCluster itself are served.
+/// On a LogicalCluster: if `true`, only `/openapi` and the LogicalCluster itself are served.
 pub const INACTIVE: &str = "core.kcp.io/inactive";
 pub const INACTIVE_LEGACY: &str = "internal.kcp.io/inactive";
 pub const MAX_TOTAL_OBJECTS: &str = "core.kcp.io/max-total-objects";
 pub const MIGRATING: &str = "internal.kcp.io/migrating";
-/// On ClusterRoles, ClusterRoleBindings and LogicalClusters: the sorted groups that want it in the
-/// cache.
+/// On ClusterRoles, ClusterRoleBindings and LogicalClusters: the sorted API groups that need the
+/// object in the cache server.
 pub const REPLICATE: &str = "internal.kcp.io/replicate";
 /// On a LogicalCluster: `<path>:<name>` of its type.
 pub const LOGICAL_CLUSTER_TYPE: &str = "internal.tenancy.kcp.io/type";
 /// On a LogicalCluster: the cluster of its type, unless that is `root`.
 pub const TYPE_CLUSTER: &str = "internal.tenancy.kcp.io/type-cluster";
-/// On a WorkspaceType: where its references lead, as JSON (`references::Recorded`).
+/// On a WorkspaceType: the clusters that its references resolved to, as JSON
+/// (`references::RecordedReferences`).
 pub const REFERENCES: &str = "internal.tenancy.kcp.io/references";
 /// On a Workspace: the cluster assigned to it, before `spec.cluster` is set.
 pub const WORKSPACE_CLUSTER: &str = "internal.tenancy.kcp.io/cluster";
@@ -54,9 +55,9 @@ pub const SCHEMA_NAME: &str = "apis.kcp.io/schema-name";
 /// On a LogicalCluster: which binding or CRD holds which resource, as JSON.
 pub const RESOURCE_BINDINGS: &str = "internal.apis.kcp.io/resource-bindings";
 pub const API_APPROVED: &str = "api-approved.kubernetes.io";
-/// On bootstrap objects: never updated after their creation.
+/// On bootstrap objects: the object is never updated after it is created.
 pub const CREATE_ONLY: &str = "bootstrap.kcp.io/create-only";
-/// On bootstrap objects: there only when this battery is included.
+/// On bootstrap objects: the battery that must be enabled for the object to be created.
 pub const BATTERY: &str = "bootstrap.kcp.io/battery";
 
 /// On Workspaces and LogicalClusters: the phase, for selectors.
@@ -89,11 +90,11 @@ pub mod groups {
     pub const EXTERNAL_LOGICAL_CLUSTER_ADMIN: &str = "system:kcp:external-logical-cluster-admin";
     pub const INITIALIZER_PREFIX: &str = "system:kcp:initializer:";
     pub const TERMINATOR_PREFIX: &str = "system:kcp:terminator:";
-    /// In front of users and groups that a maximal permission policy names.
+    /// The prefix of the users and groups in a maximal permission policy.
     pub const BINDING_PREFIX: &str = "apis.kcp.io:binding:";
 }
 
-/// Users that the server itself is.
+/// The server's own users.
 pub mod users {
     /// The owner of `root`.
     pub const ROOT_OWNER: &str = "system:kcp-bootstrapper";

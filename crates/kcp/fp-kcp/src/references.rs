@@ -1,8 +1,9 @@
-//! Where the references of a WorkspaceType led when they were written.
+//! Records the clusters that a WorkspaceType's references resolved to when they were written.
 //!
-//! A reference names a workspace by its path, and somebody else may get that path once the
-//! workspace is deleted. So admission records the cluster of each in an annotation, and a path
-//! counts only as long as it leads there. References to `root` need no record.
+//! A reference identifies a workspace by path, and another tenant may reuse that path after the
+//! workspace is deleted. Admission therefore records each reference's cluster in an annotation, and
+//! the reference is only valid while its path resolves to that cluster. References to `root` are
+//! not recorded.
 
 use std::collections::BTreeMap;
 
@@ -12,24 +13,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::names;
 
-/// `path:name`, or the name alone.
+/// Returns `path:name`, or just the name if the path is empty.
 pub fn key(path: &str, name: &str) -> String {
     if path.is_empty() { name.to_owned() } else { format!("{path}:{name}") }
 }
 
-/// Names of clusters by [`key`].
+/// The cluster name for each reference of a WorkspaceType, indexed by [`key`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Recorded {
-    /// The types that it extends.
+pub struct RecordedReferences {
+    /// The extended types.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub types: BTreeMap<String, String>,
-    /// The exports that it binds by default.
+    /// The exports of the default bindings.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub exports: BTreeMap<String, String>,
 }
 
-impl Recorded {
+impl RecordedReferences {
     pub fn read(workspace_type: &Object) -> Self {
         let text = workspace_type.annotation(names::REFERENCES);
         text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
@@ -39,7 +40,7 @@ impl Recorded {
         if *self == Self::default() {
             workspace_type.remove_at(&["metadata", "annotations", names::REFERENCES]);
         } else {
-            let text = serde_json::to_string(self).expect("maps of texts are JSON");
+            let text = serde_json::to_string(self).expect("string maps are serializable");
             workspace_type.set_annotation(names::REFERENCES, &text);
         }
     }

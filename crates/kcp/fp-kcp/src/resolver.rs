@@ -1,20 +1,23 @@
-//! The three tiers of resource definitions: system CRDs (every cluster has them), CRDs that a
-//! cluster's APIBindings bring, and the cluster's own CRDs; around them the built-ins.
+//! Resolves resources to their definitions. After the built-ins, there are three tiers: system CRDs
+//! (served in every cluster), CRDs provided by a cluster's APIBindings, and the cluster's own CRDs.
 //!
-//! Rules: kcp `pkg/server/apiextensions.go`. An earlier tier shadows a later one, and
-//! built-ins come first. In kcp, a CRD in the core group shadows the built-in of its name.
+//! Follows kcp's `pkg/server/apiextensions.go`. An earlier tier shadows a later one. Built-ins
+//! always take precedence here, whereas in kcp a CRD in the core group shadows the built-in with
+//! the same name.
 //!
-//! Invariants: fed by informer observers, so never behind what a reader of the informer sees;
-//! definitions are shared by content, and views by all clusters with the same bindings: a workspace
-//! costs one entry of the `clusters` map. Nothing that may take long happens under the lock, which
-//! every request needs.
+//! Invariants:
+//!
+//! - The resolver is fed by informer observers, so it is never behind the informer.
+//! - Identical definitions are shared, as are the views of clusters with the same bindings. A
+//!   workspace only costs one entry in the `clusters` map.
+//! - No slow work is done while holding the lock, because every request needs it.
 
 mod claims;
 mod cluster;
 mod definitions;
-mod ends;
 mod local;
 mod view;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -24,15 +27,15 @@ use fp_informer::{Entry, ObjectKey};
 use fp_object::Object;
 use fp_schema::ResourceInfo;
 use fp_schema::crd::names::Name;
-use fp_verbs::{Resolved, Resolver};
+use fp_verbs::{Resolution, Resolver};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use self::claims::{Claim, Claims};
+use self::claims::{NameClaim, NameClaims};
 use self::cluster::Cluster;
 use self::definitions::{Definition, Definitions, Origin};
-use self::ends::{Ends, Now};
-use self::view::{BindingContent, Served, View, Views, unavailable};
+use self::view::{BindingContent, ResourceView, ServedResources, Views, unavailable};
+use self::watches::{DefinitionState, WatchSignals};
 use crate::names::system;
 
 /// The shard's [`Resolver`].
@@ -43,7 +46,7 @@ pub struct Tiers {
 
 struct State {
     definitions: Definitions,
-    /// By name; what every cluster serves.
+    /// The resources of the system CRDs, sorted by name.
     system: Vec<Arc<ResourceInfo>>,
     system_crds: HashMap<Arc<str>, Arc<Definition>>,
     /// CRDs of `system:bound-crds`, by name (the schema's uid).
@@ -51,18 +54,19 @@ struct State {
     /// Every cluster that has a binding or a CRD.
     clusters: HashMap<ClusterName, Cluster>,
     views: Views,
-    /// Which clusters have a CRD of a resource: for partial lists over all.
+    /// The clusters that have their own CRD for each resource. Used for partial metadata lists
+    /// across all clusters.
     local: HashMap<Gr, BTreeMap<ClusterName, Arc<ResourceInfo>>>,
-    /// What a request over all clusters sees; also a cluster without anything of its own.
-    common: Arc<View>,
-    ends: Ends,
-    claims: Claims,
+    /// The view for requests across all clusters, and for clusters without bindings.
+    common: Arc<ResourceView>,
+    watches: WatchSignals,
+    claims: NameClaims,
 }
 
 impl Tiers {
-    /// `builtins` in discovery order.
+    /// `builtins` must be in discovery order.
     pub fn new(builtins: Vec<Arc<ResourceInfo>>) -> Self {
-        let common = Arc::new(View::common(&builtins, &[]));
+        let common = Arc::new(ResourceView::common(&builtins, &[]));
         let state = State {
             definitions: Definitions::new(),
             system: Vec::new(),
@@ -72,22 +76,23 @@ impl Tiers {
             views: Views::default(),
             local: HashMap::new(),
             common,
-            ends: Ends::default(),
-            claims: Claims::default(),
+            watches: WatchSignals::default(),
+            claims: NameClaims::default(),
         };
         Self { builtins, state: RwLock::new(state) }
     }
 
-    /// Takes in a CustomResourceDefinition; `None` is a delete.
+    /// Updates the resolver for a CustomResourceDefinition. `None` means that it was deleted.
     pub fn apply_crd(&self, key: &ObjectKey, entry: Option<&Entry>) {
-        let crd = entry.map(|entry| (entry, entry.pick(Definition::FROM)));
+        let crd = entry.map(|entry| (entry, entry.pick(Definition::FIELDS)));
         let definition =
-            crd.as_ref().map(|(entry, facts)| Arc::new(Definition::read(entry, facts)));
-        let claim = crd.as_ref().map(|(_, facts)| Claim::read(facts));
-        let _compiled =
-            definition.as_deref().and_then(|d| self.compiled(d, Origin::Local { name: &key.name }));
+            crd.as_ref().map(|(entry, fields)| Arc::new(Definition::read(entry, fields)));
+        let claim = crd.as_ref().map(|(_, fields)| NameClaim::read(fields));
+        let _compiled = definition
+            .as_deref()
+            .and_then(|d| self.precompile(d, Origin::Local { name: &key.name }));
         let state = &mut *self.state.write();
-        // Bound CRDs of one resource may stand side by side: each is named by its schema's uid.
+        // Bound CRDs are named after their schema's UID, so several can define the same resource.
         if key.cluster != ClusterName::system(system::BOUND_CRDS) {
             state.claims.set(key, claim);
         }
@@ -95,7 +100,7 @@ impl Tiers {
             put(&mut state.system_crds, &key.name, definition);
             state.rebuild_system(&self.builtins);
         } else if key.cluster == ClusterName::system(system::BOUND_CRDS) {
-            // There they are also CRDs like any other.
+            // Within `system:bound-crds`, they are also served as ordinary CRDs.
             state.set_local(key, definition.as_deref());
             put(&mut state.bound_crds, &key.name, definition);
             state.rebuild_views(&self.builtins, Some(&key.name));
@@ -104,10 +109,10 @@ impl Tiers {
         }
     }
 
-    /// Takes in an APIBinding; `None` is a delete.
+    /// Updates the resolver for an APIBinding. `None` means that it was deleted.
     pub fn apply_binding(&self, key: &ObjectKey, entry: Option<&Entry>) {
         let content = entry.map(BindingContent::read);
-        let _compiled = content.as_ref().map(|content| self.compiled_for(content));
+        let _compiled = content.as_ref().map(|content| self.precompile_binding(content));
         let state = &mut *self.state.write();
         let content = content.map(|c| state.views.share_binding(c));
         let cluster = state.clusters.entry(key.cluster.clone()).or_default();
@@ -120,30 +125,30 @@ impl Tiers {
 
     /// Compiles a definition without holding the lock, which every request needs. As long as the
     /// caller keeps the result, lookups under the lock find it.
-    fn compiled(&self, definition: &Definition, origin: Origin<'_>) -> Option<Arc<ResourceInfo>> {
+    fn precompile(&self, definition: &Definition, origin: Origin<'_>) -> Option<Arc<ResourceInfo>> {
         let key = definition.key(origin)?;
-        let known = self.state.read().definitions.find(&key);
-        if known.is_some() {
-            return known;
+        let cached = self.state.read().definitions.find(&key);
+        if cached.is_some() {
+            return cached;
         }
         let info = Arc::new(definition.compile(origin)?);
-        self.state.write().definitions.keep(key, &info);
+        self.state.write().definitions.insert(key, &info);
         Some(info)
     }
 
-    /// The same for all that a binding brings, unless another one brings the same.
-    fn compiled_for(&self, content: &BindingContent) -> Vec<Arc<ResourceInfo>> {
+    /// Precompiles the definitions of a binding, unless an identical binding already exists.
+    fn precompile_binding(&self, content: &BindingContent) -> Vec<Arc<ResourceInfo>> {
         if self.state.read().views.has_binding(content) {
             return Vec::new();
         }
         let compile = |(uid, origin)| {
             let definition = self.state.read().bound_crds.get(uid).cloned()?;
-            self.compiled(&definition, origin)
+            self.precompile(&definition, origin)
         };
         content.stored().filter_map(compile).collect()
     }
 
-    /// The export (its cluster, if it is known, and name) through which a cluster has a resource.
+    /// Returns the cluster (if known) and name of the export that provides a resource in `cluster`.
     pub fn bound_export(
         &self,
         cluster: &ClusterName,
@@ -153,7 +158,7 @@ impl Tiers {
         self.state.read().clusters.get(cluster)?.bound_export(group, resource)
     }
 
-    /// The binding that brings a resource to a cluster.
+    /// Returns the name of the binding that provides a resource in `cluster`.
     pub fn binding_of(
         &self,
         cluster: &ClusterName,
@@ -163,78 +168,80 @@ impl Tiers {
         self.state.read().clusters.get(cluster)?.binding_of(group, resource)
     }
 
-    /// Of the names that a CRD asks for, those that other CRDs of its cluster and group have.
-    pub fn names_taken(&self, crd: &ObjectKey, asked: &Object) -> Vec<Name> {
-        self.state.read().claims.taken(crd, asked)
+    /// Returns the requested names that are held by other CRDs in the same cluster and group.
+    pub fn names_taken(&self, crd: &ObjectKey, requested: &Object) -> Vec<Name> {
+        self.state.read().claims.taken(crd, requested)
     }
 
-    /// The CRDs that may get a name that no CRD has, one for each name. `of`: only those of the
-    /// group of this CRD.
-    pub fn next_for_names(
+    /// Returns one waiting CRD for each name that has become free. `same_group_as` restricts the
+    /// result to that CRD's group.
+    pub fn crds_waiting_for_free_names(
         &self,
         cluster: &ClusterName,
-        of: Option<&ObjectKey>,
+        same_group_as: Option<&ObjectKey>,
     ) -> BTreeSet<Arc<str>> {
-        self.state.read().claims.next_in_line(cluster, of)
+        self.state.read().claims.next_in_line(cluster, same_group_as)
     }
 
-    /// What discovery shows of a cluster, or of all.
-    fn served(&self, scope: &ClusterScope) -> Arc<Served> {
-        let (view, listed, crds) = {
+    /// Returns the resources that discovery lists for a scope.
+    fn served(&self, scope: &ClusterScope) -> Arc<ServedResources> {
+        let (view, cache, crds) = {
             let state = self.state.read();
             let cluster = scope.one().and_then(|name| state.clusters.get(name));
             let view = state.view(cluster);
             let Some(local) = cluster.map(|c| &c.local).filter(|local| !local.is_empty()) else {
                 return view.served.clone();
             };
-            match &*local.listed().lock() {
-                Some((of, served)) if Arc::ptr_eq(of, &view) => return served.clone(),
-                _ => (view, local.listed().clone(), local.infos()),
+            match &*local.discovery_cache().lock() {
+                Some((cached_view, served)) if Arc::ptr_eq(cached_view, &view) => {
+                    return served.clone();
+                }
+                _ => (view, local.discovery_cache().clone(), local.infos()),
             }
         };
-        let served = view.served.with(&crds);
-        *listed.lock() = Some((view, served.clone()));
+        let served = view.served.with_crds(&crds);
+        *cache.lock() = Some((view, served.clone()));
         served
     }
 
-    /// Tiers beyond the system CRDs, for all clusters at once.
-    fn resolve_all(&self, gr: &Gr, identity: Option<&str>, partial: bool) -> Resolved {
+    /// Resolves a bound or cluster-local resource for a request across all clusters.
+    fn resolve_all(&self, gr: &Gr, identity: Option<&str>, partial: bool) -> Resolution {
         let state = &mut *self.state.write();
         if let Some(identity) = identity {
-            let Some(identity) = Identity::parse(identity) else { return Resolved::Unknown };
+            let Some(identity) = Identity::parse(identity) else { return Resolution::Unknown };
             return state.bound_by_identity(gr, &identity);
         }
         if !partial {
-            return Resolved::Unknown;
+            return Resolution::Unknown;
         }
         if let Some((_, info)) = state.local.get(gr).and_then(BTreeMap::first_key_value) {
-            return Resolved::Found(info.clone());
+            return Resolution::Found(info.clone());
         }
         match state.views.identity_of(gr) {
             Some(identity) => state.bound_by_identity(gr, &identity),
-            None => Resolved::Unknown,
+            None => Resolution::Unknown,
         }
     }
 }
 
 impl State {
-    /// The tiers before a cluster's own CRDs.
-    fn view(&self, cluster: Option<&Cluster>) -> Arc<View> {
+    /// Returns the view of everything that a cluster serves except its own CRDs.
+    fn view(&self, cluster: Option<&Cluster>) -> Arc<ResourceView> {
         cluster.and_then(Cluster::view).unwrap_or_else(|| self.common.clone())
     }
 
-    /// What a cluster, or all at once, has under a name.
+    /// Looks up a resource in a cluster, or in the common view if `cluster` is `None`.
     fn find(
         &self,
         cluster: Option<&ClusterName>,
         group: &str,
         resource: &str,
         identity: Option<&str>,
-    ) -> Option<Resolved> {
+    ) -> Option<Resolution> {
         let cluster = cluster.and_then(|name| self.clusters.get(name));
         self.view(cluster).find(group, resource, identity).or_else(|| {
             let local = &cluster.filter(|_| identity.is_none())?.local;
-            local.get(group, resource).cloned().map(Resolved::Found)
+            local.get(group, resource).cloned().map(Resolution::Found)
         })
     }
 
@@ -244,55 +251,59 @@ impl State {
         self.system = names
             .into_iter()
             .filter_map(|name| {
-                self.definitions.info(&self.system_crds[name], Origin::System { name })
+                self.definitions.get_or_compile(&self.system_crds[name], Origin::System { name })
             })
             .collect();
-        self.common = Arc::new(View::common(builtins, &self.system));
+        self.common = Arc::new(ResourceView::common(builtins, &self.system));
         self.rebuild_views(builtins, None);
     }
 
-    /// Renews every view, or those that use one bound CRD.
+    /// Rebuilds the views that use the bound CRD `using`, or all views if it is `None`.
     fn rebuild_views(&mut self, builtins: &[Arc<ResourceInfo>], using: Option<&str>) {
         let Self { definitions, system, bound_crds, views, .. } = self;
-        views
-            .rebuild(using, &mut |key| View::build(builtins, system, bound_crds, definitions, key));
-        for cluster in self.ends.clusters() {
-            self.end_outdated(&cluster);
+        views.rebuild(using, &mut |key| {
+            ResourceView::build(builtins, system, bound_crds, definitions, key)
+        });
+        for cluster in self.watches.clusters() {
+            self.close_outdated_watches(&cluster);
         }
     }
 
-    /// Ends the watches of what the cluster no longer defines as it did.
-    fn end_outdated(&mut self, cluster: &ClusterName) {
-        let mut ends = std::mem::take(&mut self.ends);
-        ends.compare(cluster, |gr| match self.find(Some(cluster), &gr.group, &gr.resource, None) {
-            Some(Resolved::Found(info)) if info.terminating => Now::Terminating,
-            Some(Resolved::Found(info)) => Now::Defined(info.content_hash),
-            _ => Now::Gone,
+    /// Closes a cluster's watches of resources whose definition has changed.
+    fn close_outdated_watches(&mut self, cluster: &ClusterName) {
+        let mut watches = std::mem::take(&mut self.watches);
+        watches.close_outdated(cluster, |gr| {
+            match self.find(Some(cluster), &gr.group, &gr.resource, None) {
+                Some(Resolution::Found(info)) if info.terminating => DefinitionState::Terminating,
+                Some(Resolution::Found(info)) => DefinitionState::Defined(info.content_hash),
+                _ => DefinitionState::Gone,
+            }
         });
-        self.ends = ends;
+        self.watches = watches;
     }
 
     fn rebuild_cluster(&mut self, builtins: &[Arc<ResourceInfo>], name: &ClusterName) {
         let Self { definitions, system, bound_crds, views, clusters, .. } = self;
         let Some(cluster) = clusters.get_mut(name) else { return };
-        cluster
-            .renew(views, &mut |key| View::build(builtins, system, bound_crds, definitions, key));
+        cluster.refresh_view(views, &mut |key| {
+            ResourceView::build(builtins, system, bound_crds, definitions, key)
+        });
         if cluster.is_empty() {
             clusters.remove(name);
         }
-        self.end_outdated(name);
+        self.close_outdated_watches(name);
     }
 
-    /// Sets or removes a cluster's own CRD. One that is not established is not served.
+    /// Sets or removes one of a cluster's own CRDs. Only established CRDs are served.
     fn set_local(&mut self, key: &ObjectKey, definition: Option<&Definition>) {
         let origin = Origin::Local { name: &key.name };
-        let info = definition.and_then(|d| self.definitions.info(d, origin));
+        let info = definition.and_then(|d| self.definitions.get_or_compile(d, origin));
         let cluster = self.clusters.entry(key.cluster.clone()).or_default();
         let old = cluster.local.set(&key.name, info.clone());
         if cluster.is_empty() {
             self.clusters.remove(&key.cluster);
         }
-        self.end_outdated(&key.cluster);
+        self.close_outdated_watches(&key.cluster);
         if key.cluster == ClusterName::system(system::BOUND_CRDS) {
             return;
         }
@@ -309,16 +320,16 @@ impl State {
         }
     }
 
-    fn bound_by_identity(&mut self, gr: &Gr, identity: &Identity) -> Resolved {
+    fn bound_by_identity(&mut self, gr: &Gr, identity: &Identity) -> Resolution {
         let Some((uid, schema_name)) = self.views.bound(gr, identity) else {
-            return Resolved::Unknown;
+            return Resolution::Unknown;
         };
         let definition = self.bound_crds.get(&uid);
         let origin =
             Origin::Bound { name: &uid, schema_name: &schema_name, identity, terminating: false };
-        match definition.and_then(|d| self.definitions.info(d, origin)) {
-            Some(info) => Resolved::Found(info),
-            None => Resolved::Unavailable(unavailable(gr)),
+        match definition.and_then(|d| self.definitions.get_or_compile(d, origin)) {
+            Some(info) => Resolution::Found(info),
+            None => Resolution::Unavailable(unavailable(gr)),
         }
     }
 }
@@ -331,13 +342,13 @@ impl Resolver for Tiers {
         resource: &str,
         identity: Option<&str>,
         partial: bool,
-    ) -> Resolved {
+    ) -> Resolution {
         let found = self.state.read().find(scope.one(), group, resource, identity);
         if let Some(found) = found {
             return found;
         }
         match scope {
-            ClusterScope::One(_) => Resolved::Unknown,
+            ClusterScope::One(_) => Resolution::Unknown,
             ClusterScope::All => self.resolve_all(&Gr::new(group, resource), identity, partial),
         }
     }
@@ -350,12 +361,16 @@ impl Resolver for Tiers {
         self.served(scope).fingerprint
     }
 
-    fn ends(&self, scope: &ClusterScope, info: &ResourceInfo) -> Option<watch::Receiver<bool>> {
+    fn watch_stop_signal(
+        &self,
+        scope: &ClusterScope,
+        info: &ResourceInfo,
+    ) -> Option<watch::Receiver<bool>> {
         let cluster = scope.one().filter(|_| info.strategy.is_none())?;
         let state = &mut *self.state.write();
-        let receiver = state.ends.of(cluster, &info.gr, info.content_hash);
-        // It may have changed since it was looked up.
-        state.end_outdated(cluster);
+        let receiver = state.watches.subscribe(cluster, &info.gr, info.content_hash);
+        // The definition may have changed since the caller resolved it.
+        state.close_outdated_watches(cluster);
         Some(receiver)
     }
 }

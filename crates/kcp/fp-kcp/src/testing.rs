@@ -1,4 +1,4 @@
-//! Entries made from JSON, for this crate's tests.
+//! Test helpers that build informer entries from JSON.
 
 use fp_base::{ClusterName, Revision, Segment};
 use fp_informer::{Entry, ObjectKey};

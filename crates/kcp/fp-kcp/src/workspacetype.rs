@@ -1,30 +1,30 @@
-//! What a WorkspaceType means: lookup upwards, the types it extends, who may stand above and below,
+//! WorkspaceType semantics: reference resolution, inheritance, allowed parents and children,
 //! initializers, terminators and default bindings.
 //!
-//! Rules and messages: kcp `pkg/admission/workspacetypeexists` and
-//! `pkg/reconciler/tenancy/{workspace,initialization}`. All of it is pure over a lookup.
+//! The rules and messages follow kcp's `pkg/admission/workspacetypeexists` and
+//! `pkg/reconciler/tenancy/{workspace,initialization}`. All functions are pure, given a [`Lookup`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::{TypeLimit, TypeRef, WorkspaceTypeSpec};
-use crate::named::Named;
+use crate::named::NamedObject;
 use crate::names;
 
-pub type WorkspaceType = Named<WorkspaceTypeSpec>;
+pub type WorkspaceType = NamedObject<WorkspaceTypeSpec>;
 
-/// How many types one may extend, directly or not. Each is looked at whenever a workspace is
-/// created.
+/// The maximum number of types that a type may extend, directly or indirectly. All of them are
+/// visited whenever a workspace is created.
 const EXTENDED_MAX: usize = 100;
-/// How long a chain of types may be that extend each other.
+/// The maximum depth of an inheritance chain.
 const DEPTH_MAX: usize = 32;
-/// How many references are followed. Several types may extend the same one.
+/// The maximum number of references to follow. Several types may extend the same one.
 const FOLLOWED_MAX: usize = 1000;
 
 /// Finds a type by path (or cluster name) and name.
 pub type Lookup<'a> = &'a (dyn Fn(&str, &str) -> Option<Arc<WorkspaceType>> + Send + Sync);
 
-/// Why a type cannot be used; the text is what kcp answers.
+/// The reason a type cannot be used. The messages match kcp's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("workspace type {0:?} cannot be resolved")]
@@ -37,9 +37,10 @@ pub enum Error {
     Limit(String),
 }
 
-/// A reference as seen from the workspace at `path`: with a path, there and nowhere else; without
-/// one, in `path`, then in each workspace above it, last in `root`. Only a type in the recorded
-/// cluster counts, if there is one.
+/// Resolves a type reference relative to the workspace at `path`.
+///
+/// A reference with a path is only looked up there. Otherwise, the search tries `path`, each of its
+/// ancestors, and finally `root`. If `recorded` is set, only a type in that cluster matches.
 pub fn resolve(
     path: &str,
     reference: &TypeRef,
@@ -47,16 +48,17 @@ pub fn resolve(
     lookup: Lookup<'_>,
 ) -> Result<Arc<WorkspaceType>, Error> {
     let unresolved = || Error::Unresolved(reference.to_string());
-    let found = |path: &str| {
-        lookup(path, &reference.name)
-            .filter(|kind| recorded.is_none_or(|cluster| kind.cluster.as_str() == cluster))
+    let find_in = |path: &str| {
+        lookup(path, &reference.name).filter(|workspace_type| {
+            recorded.is_none_or(|cluster| workspace_type.cluster.as_str() == cluster)
+        })
     };
     if !reference.path.is_empty() {
-        return found(&reference.path).ok_or_else(unresolved);
+        return find_in(&reference.path).ok_or_else(unresolved);
     }
     let mut current = path;
     loop {
-        if let Some(found) = found(current) {
+        if let Some(found) = find_in(current) {
             return Ok(found);
         }
         current = match current.rsplit_once(':') {
@@ -67,49 +69,55 @@ pub fn resolve(
     }
 }
 
-/// The types that `kind` extends, directly or not, and last itself.
+/// Returns all types that a type extends, directly or indirectly, followed by the type itself.
 pub fn aliases(
-    kind: &Arc<WorkspaceType>,
+    workspace_type: &Arc<WorkspaceType>,
     lookup: Lookup<'_>,
 ) -> Result<Vec<Arc<WorkspaceType>>, Error> {
-    let mut walk =
-        Walk { lookup, seen: BTreeSet::new(), path: Vec::new(), out: Vec::new(), n_followed: 0 };
-    walk.visit(kind)?;
-    let mut out = walk.out;
-    out.push(kind.clone());
+    let mut visitor = InheritanceVisitor {
+        lookup,
+        seen: BTreeSet::new(),
+        path: Vec::new(),
+        out: Vec::new(),
+        n_followed: 0,
+    };
+    visitor.visit(workspace_type)?;
+    let mut out = visitor.out;
+    out.push(workspace_type.clone());
     Ok(out)
 }
 
-struct Walk<'a> {
+struct InheritanceVisitor<'a> {
     lookup: Lookup<'a>,
     seen: BTreeSet<String>,
-    /// From the type asked about to the current one.
+    /// The chain of types from the starting type to the current one.
     path: Vec<String>,
     out: Vec<Arc<WorkspaceType>>,
     n_followed: usize,
 }
 
-impl Walk<'_> {
-    fn visit(&mut self, kind: &WorkspaceType) -> Result<(), Error> {
-        self.seen.insert(kind.qualified());
-        self.path.push(kind.qualified());
+impl InheritanceVisitor<'_> {
+    fn visit(&mut self, workspace_type: &WorkspaceType) -> Result<(), Error> {
+        self.seen.insert(workspace_type.qualified_name());
+        self.path.push(workspace_type.qualified_name());
         if self.path.len() > DEPTH_MAX {
-            let why = format!(
+            let message = format!(
                 "workspace type {} is extended through more than {DEPTH_MAX} others",
-                kind.qualified()
+                workspace_type.qualified_name()
             );
-            return Err(Error::Limit(why));
+            return Err(Error::Limit(message));
         }
-        for base in &kind.value.extend.with {
+        for base in &workspace_type.value.extend.with {
             self.n_followed += 1;
-            let recorded = kind.value.recorded.types.get(&base.to_string());
-            let found = resolve(&kind.path, base, recorded.map(String::as_str), self.lookup);
+            let recorded = workspace_type.value.recorded.types.get(&base.to_string());
+            let found =
+                resolve(&workspace_type.path, base, recorded.map(String::as_str), self.lookup);
             let base = found.map_err(|_| Error::Inherited(base.name.clone()))?;
             if self.seen.len() > EXTENDED_MAX || self.n_followed > FOLLOWED_MAX {
-                let why = format!("a workspace type can extend {EXTENDED_MAX} others");
-                return Err(Error::Limit(why));
+                let message = format!("a workspace type can extend at most {EXTENDED_MAX} others");
+                return Err(Error::Limit(message));
             }
-            let name = base.qualified();
+            let name = base.qualified_name();
             if let Some(start) = self.path.iter().position(|p| *p == name) {
                 return Err(Error::Circular { name, path: self.path[start..].join(" -> ") });
             }
@@ -123,27 +131,28 @@ impl Walk<'_> {
     }
 }
 
-/// Whether a workspace of the type `child` may stand in one of type `parent` (`path:name` each).
+/// Checks that a workspace of type `child` is allowed inside a workspace of type `parent`. Both
+/// have the form `path:name`.
 pub fn check_limits(
     parent: &str,
     parent_aliases: &[Arc<WorkspaceType>],
     child: &str,
     child_aliases: &[Arc<WorkspaceType>],
 ) -> Result<(), Error> {
-    let above = Side { role: "parent", kind: parent, aliases: parent_aliases };
-    let below = Side { role: "child", kind: child, aliases: child_aliases };
-    below.check(&above, |spec| spec.limit_allowed_parents.as_ref())?;
-    above.check(&below, |spec| spec.limit_allowed_children.as_ref())
+    let parent_side = Side { role: "parent", workspace_type: parent, aliases: parent_aliases };
+    let child_side = Side { role: "child", workspace_type: child, aliases: child_aliases };
+    child_side.check(&parent_side, |spec| spec.limit_allowed_parents.as_ref())?;
+    parent_side.check(&child_side, |spec| spec.limit_allowed_children.as_ref())
 }
 
 struct Side<'a> {
     role: &'static str,
-    kind: &'a str,
+    workspace_type: &'a str,
     aliases: &'a [Arc<WorkspaceType>],
 }
 
 impl Side<'_> {
-    /// Checks what this side's types say about the other side.
+    /// Checks the other side against the limits of this side's types.
     fn check(
         &self,
         other: &Side<'_>,
@@ -153,25 +162,31 @@ impl Side<'_> {
         for alias in self.aliases {
             let Some(limit) = limit(&alias.value) else { continue };
             if limit.none {
-                errors.push(format!("workspace type {} cannot have any {}", self.kind, other.role));
+                errors.push(format!(
+                    "workspace type {} cannot have any {}",
+                    self.workspace_type, other.role
+                ));
                 continue;
             }
             let allowed: BTreeSet<String> = limit.types.iter().map(TypeRef::to_string).collect();
             let implemented: BTreeSet<String> =
-                other.aliases.iter().map(|a| a.qualified()).collect();
+                other.aliases.iter().map(|a| a.qualified_name()).collect();
             if allowed.is_empty() || !allowed.is_disjoint(&implemented) {
                 continue;
             }
-            let name = alias.qualified();
-            let extends =
-                if name == self.kind { String::new() } else { format!(" extends {name}, which") };
+            let name = alias.qualified_name();
+            let extends = if name == self.workspace_type {
+                String::new()
+            } else {
+                format!(" extends {name}, which")
+            };
             errors.push(format!(
                 "workspace type {}{extends} only allows {} {} workspaces, but {} type {} only implements {}",
-                self.kind,
+                self.workspace_type,
                 go_list(&allowed),
                 other.role,
                 other.role,
-                other.kind,
+                other.workspace_type,
                 go_list(&implemented),
             ));
         }
@@ -183,12 +198,12 @@ impl Side<'_> {
     }
 }
 
-/// A list as Go's `%v` prints it.
+/// Formats a list like Go's `%v`.
 fn go_list(set: &BTreeSet<String>) -> String {
     format!("[{}]", set.iter().map(String::as_str).collect::<Vec<_>>().join(" "))
 }
 
-/// The initializers of a new workspace, in order.
+/// Returns the initializers of a new workspace, in order.
 pub fn initializers(aliases: &[Arc<WorkspaceType>]) -> Vec<String> {
     let own = aliases.iter().filter(|a| a.value.initializer);
     let mut out: Vec<String> = own.map(|a| lifecycle_name(a)).collect();
@@ -198,14 +213,14 @@ pub fn initializers(aliases: &[Arc<WorkspaceType>]) -> Vec<String> {
     out
 }
 
-/// The terminators of a new workspace, in order.
+/// Returns the terminators of a new workspace, in order.
 pub fn terminators(aliases: &[Arc<WorkspaceType>]) -> Vec<String> {
     aliases.iter().filter(|a| a.value.terminator).map(|a| lifecycle_name(a)).collect()
 }
 
-/// `<cluster>:<name>` of a type: the name of its initializer and terminator.
-pub fn lifecycle_name(kind: &WorkspaceType) -> String {
-    format!("{}:{}", kind.cluster, kind.name)
+/// Returns the name of a type's initializer and terminator, `<cluster>:<name>`.
+pub fn lifecycle_name(workspace_type: &WorkspaceType) -> String {
+    format!("{}:{}", workspace_type.cluster, workspace_type.name)
 }
 
 #[cfg(test)]
@@ -214,15 +229,16 @@ mod tests {
     use crate::testing::{cluster, object};
     use serde_json::json;
 
-    /// `path:name` and spec; the cluster is the path with dashes.
+    /// Builds types from `path:name` and a spec. The cluster name is the path with dashes instead
+    /// of colons.
     fn types(list: &[(&str, serde_json::Value)]) -> Vec<Arc<WorkspaceType>> {
         let one = |(qualified, spec): &(&str, serde_json::Value)| {
             let reference = TypeRef::parse(qualified).unwrap();
-            Arc::new(Named {
+            Arc::new(NamedObject {
                 cluster: cluster(&reference.path.replace(':', "-")),
                 path: reference.path,
                 name: reference.name.into(),
-                value: crate::api::part(&object(json!({"spec": spec})), "spec"),
+                value: crate::api::parse_field(&object(json!({"spec": spec})), "spec"),
             })
         };
         list.iter().map(one).collect()
@@ -273,11 +289,15 @@ mod tests {
         TypeRef::parse(text).unwrap_or(TypeRef { name: text.into(), path: String::new() })
     }
 
-    fn alias_names(of: &str) -> String {
+    fn alias_names(name: &str) -> String {
         with_lookup(|lookup| {
-            let kind = resolve("root:acme:deep", &reference(of), None, lookup)?;
+            let workspace_type = resolve("root:acme:deep", &reference(name), None, lookup)?;
             Ok::<_, Error>(
-                aliases(&kind, lookup)?.iter().map(|a| a.qualified()).collect::<Vec<_>>().join(" "),
+                aliases(&workspace_type, lookup)?
+                    .iter()
+                    .map(|a| a.qualified_name())
+                    .collect::<Vec<_>>()
+                    .join(" "),
             )
         })
         .unwrap_or_else(|e| e.to_string())
@@ -304,19 +324,19 @@ mod tests {
     fn long_chains_and_wide_types() {
         let closure = |with: &(dyn Fn(usize) -> Vec<usize> + Sync)| {
             let lookup = |_: &str, name: &str| {
-                let at: usize = name.parse().ok()?;
+                let index: usize = name.parse().ok()?;
                 let with: Vec<_> =
-                    with(at).iter().map(|n| json!({"name": n.to_string()})).collect();
+                    with(index).iter().map(|n| json!({"name": n.to_string()})).collect();
                 types(&[(&format!("root:{name}"), json!({"extend": {"with": with}}))]).pop()
             };
-            let first = lookup("root", "0").expect("there is one");
+            let first = lookup("root", "0").expect("the type exists");
             aliases(&first, &lookup).map(|all| all.len()).map_err(|error| error.to_string())
         };
         assert_eq!(closure(&|n| (n < 31).then_some(n + 1).into_iter().collect()), Ok(32));
         let endless = "workspace type root:32 is extended through more than 32 others";
         assert_eq!(closure(&|n| vec![n + 1]), Err(endless.into()));
         let wide = |n| if n == 0 { (1..1000).collect() } else { Vec::new() };
-        let too_many = "a workspace type can extend 100 others";
+        let too_many = "a workspace type can extend at most 100 others";
         assert_eq!(closure(&wide), Err(too_many.into()));
         let repeated = |n| if n < 11 { vec![n + 1; 200] } else { Vec::new() };
         assert_eq!(closure(&repeated), Err(too_many.into()));
@@ -335,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn allowed() {
+    fn enforces_parent_and_child_limits() {
         assert_eq!(limits("root:root", "root:organization"), "");
         assert_eq!(limits("root:organization", "root:team"), "");
         assert_eq!(limits("root:acme:special", "root:team"), "");
@@ -365,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_workspace_gets() {
+    fn collects_initializers_and_terminators() {
         with_lookup(|lookup| {
             let closure = |name| {
                 aliases(&resolve("root:acme", &reference(name), None, lookup).unwrap(), lookup)

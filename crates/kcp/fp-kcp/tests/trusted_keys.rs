@@ -1,52 +1,53 @@
-//! Finds annotations, labels and finalizers that the code names but the table of trusted metadata
-//! does not list.
+//! Checks that every annotation, label and finalizer used in the code is listed in the trusted
+//! metadata rules.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use fp_kcp::trusted::{Key, RULES, Source, Writer};
+use fp_kcp::trusted::{Privilege, RULES, TrustedKey, ValueSource};
 use regex::Regex;
 
-/// What looks like a key and is none that the server believes, by prefix and reason.
-const OTHERS: &[(&str, &str)] = &[
+/// Prefixes of strings that look like metadata keys but need no rule, each with the reason.
+const EXEMPT_PREFIXES: &[(&str, &str)] = &[
     ("apis.v1alpha2.kcp.io/", "carries fields of the same object between versions"),
     ("audit.k8s.io/", "annotation of an audit event"),
-    ("authentication.k", "extra of a user"),
+    ("authentication.k", "user extra attribute"),
     ("authorization.k8s.io/", "annotation of an audit event"),
-    ("authorization.kcp.io/warrant", "extra of a user"),
+    ("authorization.kcp.io/warrant", "user extra attribute"),
     ("bootstrap.kcp.io/", "read from the server's own assets"),
-    ("claimed.internal.apis.kcp.io/", "written only"),
-    ("internal.tenancy.kcp.io/shard", "written only"),
-    ("k8s.io/initial-events-end", "written only"),
-    ("kcp.io/original-api-version", "written only"),
-    ("kubectl.kubernetes.io/last-applied-configuration", "concerns only its own object"),
-    ("kubernetes.io/", "type of a Secret, or concerns only its own object"),
+    ("claimed.internal.apis.kcp.io/", "never read"),
+    ("internal.tenancy.kcp.io/shard", "never read"),
+    ("k8s.io/initial-events-end", "never read"),
+    ("kcp.io/original-api-version", "never read"),
+    ("kubectl.kubernetes.io/last-applied-configuration", "only affects its own object"),
+    ("kubernetes.io/", "a Secret type, or only affects its own object"),
     ("request.auth.kcp.io/", "annotation of an audit event"),
     ("tenancy.kcp.io/workspace", "annotation of an audit event"),
 ];
 
-fn sources(folder: &Path, out: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).expect("read a source folder") {
-        let path = entry.expect("read a folder's entry").path();
+fn collect_sources(dir: &Path, out: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(dir).expect("read a source directory") {
+        let path = entry.expect("read a directory entry").path();
         let name = path.file_name().and_then(|n| n.to_str()).unwrap_or_default();
         if path.is_dir() && !["tests", "examples"].contains(&name) {
-            sources(&path, out);
+            collect_sources(&path, out);
         } else if name.ends_with(".rs") && !name.ends_with("tests.rs") {
             out.push(path);
         }
     }
 }
 
-/// The keys named outside of tests, and where.
-fn named_keys() -> BTreeMap<String, PathBuf> {
-    // A domain and a name; not an apiVersion, and not a plugin, which is named after a kind.
+/// Returns the keys that appear in non-test code, each with a file that uses it.
+fn keys_in_source() -> BTreeMap<String, PathBuf> {
+    // Match `domain/name`, excluding API versions and plugin names, which are capitalized like
+    // kinds.
     let key =
         Regex::new(r#""((?:[a-z0-9-]+\.)+[a-z]+/(?:[a-z][A-Za-z0-9._-]*)?)""#).expect("valid");
     let version = Regex::new(r"/v[0-9]+((alpha|beta)[0-9]+)?$").expect("valid");
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut files = Vec::new();
     for layer in ["objects", "apiserver", "kcp"] {
-        sources(&crates.join(layer), &mut files);
+        collect_sources(&crates.join(layer), &mut files);
     }
     let mut found = BTreeMap::new();
     for file in files {
@@ -62,33 +63,37 @@ fn named_keys() -> BTreeMap<String, PathBuf> {
 fn every_key_has_a_rule() {
     let is_listed = |key: &str| {
         RULES.iter().any(|rule| match rule.key {
-            Key::Annotation(name) | Key::Label(name) | Key::Finalizer(name) => name == key,
-            Key::Labels(prefix) => key.starts_with(prefix),
-            Key::Finalizers | Key::Field(_) => false,
+            TrustedKey::Annotation(name)
+            | TrustedKey::Label(name)
+            | TrustedKey::Finalizer(name) => name == key,
+            TrustedKey::Labels(prefix) => key.starts_with(prefix),
+            TrustedKey::Finalizers | TrustedKey::Field(_) => false,
         })
     };
-    let is_other = |key: &str| OTHERS.iter().any(|(prefix, _)| key.starts_with(prefix));
-    let found = named_keys();
-    assert!(found.contains_key("internal.tenancy.kcp.io/cluster"), "the search finds nothing");
+    let is_exempt = |key: &str| EXEMPT_PREFIXES.iter().any(|(prefix, _)| key.starts_with(prefix));
+    let found = keys_in_source();
+    assert!(found.contains_key("internal.tenancy.kcp.io/cluster"), "the search missed a known key");
     let missing: Vec<String> = found
         .iter()
-        .filter(|(key, _)| !is_listed(key) && !is_other(key))
+        .filter(|(key, _)| !is_listed(key) && !is_exempt(key))
         .map(|(key, file)| format!("{key} in {}", file.display()))
         .collect();
     assert!(missing.is_empty(), "add rules to fp_kcp::trusted for {missing:#?}");
 }
 
 #[test]
-fn the_guide_names_what_is_protected() {
+fn guide_lists_all_protected_keys() {
     let guide =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/guide/trusted-metadata.md");
     let guide = std::fs::read_to_string(guide).expect("read the guide");
-    for rule in RULES.iter().filter(|rule| rule.source != Source::From(Writer::Anyone)) {
+    for rule in RULES.iter().filter(|rule| rule.source != ValueSource::From(Privilege::Anyone)) {
         let name = match rule.key {
-            Key::Annotation(name) | Key::Label(name) | Key::Finalizer(name) => name.to_owned(),
-            Key::Labels(prefix) => format!("{prefix}*"),
-            Key::Finalizers => "metadata.finalizers".to_owned(),
-            Key::Field(path) => path.join("."),
+            TrustedKey::Annotation(name)
+            | TrustedKey::Label(name)
+            | TrustedKey::Finalizer(name) => name.to_owned(),
+            TrustedKey::Labels(prefix) => format!("{prefix}*"),
+            TrustedKey::Finalizers => "metadata.finalizers".to_owned(),
+            TrustedKey::Field(path) => path.join("."),
         };
         assert!(
             guide.contains(&format!("`{name}`")),

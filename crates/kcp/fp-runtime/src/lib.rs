@@ -1,9 +1,13 @@
-//! What every controller runs on: a keyed queue, workers, retries.
+//! The controller runtime: a keyed queue, workers and retries.
 //!
-//! Invariants: a key is worked on by one worker at a time; a key that was added while it was
-//! worked on is worked on again; nothing is spawned per key; a pass that panics costs neither its
-//! key nor its worker.
-//! Deliberately absent: any controller, any kind.
+//! Invariants:
+//!
+//! - A key is processed by at most one worker at a time.
+//! - A key that is added while it is being processed is processed again.
+//! - No task is spawned per key.
+//! - If a reconcile panics, the key is retried and the worker keeps running.
+//!
+//! This crate does not depend on any particular controller or resource.
 
 mod metrics;
 pub mod queue;

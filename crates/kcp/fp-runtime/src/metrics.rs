@@ -1,4 +1,4 @@
-//! The metrics of a controller's queue, with the names of client-go's workqueue.
+//! Controller queue metrics, named as in client-go's workqueue.
 
 use std::sync::LazyLock;
 
@@ -33,7 +33,7 @@ struct Families {
 }
 
 impl Metrics {
-    pub fn of(queue: &str) -> Self {
+    pub fn for_queue(queue: &str) -> Self {
         let (all, name) = (&*FAMILIES, &[queue]);
         Self {
             adds: all.adds.with_label_values(name),
@@ -54,21 +54,24 @@ impl Families {
         let histogram =
             |name: &str, help| register_histogram_vec!(name, help, &["name"], BUCKETS_SECS.into());
         Ok(Self {
-            adds: counter("workqueue_adds_total", "Keys that were added.")?,
-            retries: counter("workqueue_retries_total", "Reconciles that failed and are retried.")?,
+            adds: counter("workqueue_adds_total", "Number of keys added to the queue.")?,
+            retries: counter(
+                "workqueue_retries_total",
+                "Number of retries after a failed reconcile.",
+            )?,
             queue_duration: histogram("workqueue_queue_duration_seconds", "How long keys waited.")?,
             work_duration: histogram(
                 "workqueue_work_duration_seconds",
                 "How long reconciles took.",
             )?,
-            depth: gauge("workqueue_depth", "Keys that wait, including the backlog.")?,
+            depth: gauge("workqueue_depth", "Number of queued keys, including the backlog.")?,
             longest_running: gauge(
                 "workqueue_longest_running_processor_seconds",
                 "The age of the oldest running reconcile.",
             )?,
             panics: register_int_counter!(
                 "ferroplane_controller_panics_total",
-                "Reconciles that panicked; each is retried."
+                "Number of reconciles that panicked and were retried."
             )?,
         })
     }

@@ -1,11 +1,12 @@
-//! A queue of keys: deduplicating, delayed, with back-off per key.
+//! A deduplicating work queue with delays and per-key backoff.
 //!
-//! It has two lanes. What changes is worked on in the order it came, clusters taking turns; what
-//! was there when the controller began is the backlog, worked on beside it and the last written
-//! first: whoever waits for a controller that has just begun has written lately.
+//! The queue has two lanes. Changed keys are processed in arrival order, round-robin across
+//! clusters. Objects that existed when the controller started go to the backlog, which is processed
+//! alongside. The backlog starts with the most recently written objects, because clients are most
+//! likely to be waiting for those.
 //!
-//! Some passes take long, so one cluster may not occupy all workers: the last free worker takes
-//! only keys of clusters that no other worker is busy with.
+//! Some reconciles are slow, so a single cluster must not occupy all workers. The last idle worker
+//! only takes keys from clusters that no other worker is processing.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -22,42 +23,44 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 
-/// The first retry's delay; doubles with every failure.
-pub const RETRY_FIRST: Duration = Duration::from_millis(5);
-/// The first delay of [`Queue::look_later`].
-const LATER_FIRST: Duration = Duration::from_millis(250);
+/// The delay before the first retry. It doubles with every failure.
+pub const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
+/// The initial delay of [`Queue::recheck_later`].
+const RECHECK_DELAY_MIN: Duration = Duration::from_millis(250);
 /// The longest delay between retries.
-pub const RETRY_MOST: Duration = Duration::from_secs(30);
-/// How many keys an idle queue keeps memory for.
-const CAPACITY_KEPT: usize = 256;
+pub const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+/// The capacity, in keys, that an idle queue retains.
+const IDLE_CAPACITY: usize = 256;
 
 #[derive(Default)]
 struct State {
     ready: FairQueue<ClusterName, ObjectKey>,
-    /// Keys in `ready`, or to be added again when their worker is done, and since when they wait.
+    /// The keys that are in `ready` or will be requeued when their worker finishes, with the time
+    /// they were added.
     dirty: HashMap<ObjectKey, Instant>,
-    /// Keys that are neither `dirty` nor worked on: the last written comes first, and of those
-    /// written at once the one that was added first.
+    /// Backlog keys, which are never in `dirty` or `processing`. Ordered by descending revision,
+    /// then by insertion order.
     backlog: BTreeMap<(Reverse<Revision>, u64), ObjectKey>,
-    /// When each key of the backlog was written, and its number.
-    written: HashMap<ObjectKey, (Revision, u64)>,
-    /// Keys that workers are busy with. The value is the write revision if the key came from the
-    /// backlog, and when the work began.
-    working: HashMap<ObjectKey, (Option<Revision>, Instant)>,
-    /// How many keys of each cluster workers are busy with, the backlog apart.
+    /// The revision and sequence number of each key in the backlog.
+    backlog_index: HashMap<ObjectKey, (Revision, u64)>,
+    /// The keys being processed. The value is the write revision (if the key came from the backlog)
+    /// and the start time.
+    processing: HashMap<ObjectKey, (Option<Revision>, Instant)>,
+    /// The number of keys being processed per cluster, excluding backlog keys.
     busy: HashMap<ClusterName, usize>,
-    /// Workers that wait for a key.
-    n_free: usize,
-    /// By time and a number that keeps equal times apart.
-    later: BTreeMap<(Instant, u64), ObjectKey>,
+    /// The number of workers waiting for a key.
+    n_idle: usize,
+    /// Delayed keys, ordered by due time and a sequence number that breaks ties.
+    delayed: BTreeMap<(Instant, u64), ObjectKey>,
     /// The earliest time each delayed key is due.
     due: HashMap<ObjectKey, (Instant, u64)>,
     failures: HashMap<ObjectKey, u32>,
-    next_number: u64,
+    next_sequence: u64,
     closed: bool,
 }
 
-/// The queue of one controller. It holds each key once, so its bound is the number of objects.
+/// The work queue of one controller. It holds each key at most once, so its size is bounded by the
+/// number of objects.
 pub struct Queue {
     pub(crate) metrics: Metrics,
     state: Mutex<State>,
@@ -67,21 +70,22 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// A queue that counts its keys that have changed and wait for a worker in `n_waiting`.
+    /// Creates a queue. It adds the number of changed keys that are waiting for a worker to
+    /// `n_waiting`.
     pub fn new(name: &str, n_waiting: Arc<AtomicUsize>) -> Self {
         let (state, changed, backlogged) = Default::default();
-        Self { metrics: Metrics::of(name), state, changed, backlogged, n_waiting }
+        Self { metrics: Metrics::for_queue(name), state, changed, backlogged, n_waiting }
     }
 
     pub(crate) fn update_gauges(&self) {
         let state = self.state.lock();
         let depth = if state.closed { 0 } else { state.dirty.len() + state.backlog.len() };
-        let longest = state.working.values().map(|(_, began)| began.elapsed()).max();
+        let longest = state.processing.values().map(|(_, started)| started.elapsed()).max();
         self.metrics.depth.set(depth as f64);
         self.metrics.longest_running.set(longest.unwrap_or_default().as_secs_f64());
     }
 
-    /// Adds a key, to be worked on as soon as a worker is free.
+    /// Adds a key to be processed as soon as a worker is available.
     pub fn add(&self, key: ObjectKey) {
         if self.state.lock().add(key) {
             self.metrics.adds.inc();
@@ -90,66 +94,67 @@ impl Queue {
         }
     }
 
-    /// Adds a key of what was there when the controller began, with when it was written.
-    pub fn add_behind(&self, key: ObjectKey, written: Revision) {
-        if self.state.lock().add_behind(key, written) {
+    /// Adds a key to the backlog. `revision` is the revision at which its object was last written.
+    pub fn add_to_backlog(&self, key: ObjectKey, revision: Revision) {
+        if self.state.lock().add_to_backlog(key, revision) {
             self.metrics.adds.inc();
             self.backlogged.notify_one();
         }
     }
 
-    /// Waits until there is a backlog; false when the queue is closed.
+    /// Waits until the backlog is non-empty. Returns `false` if the queue is closed.
     pub async fn wait_for_backlog(&self) -> bool {
         loop {
             let backlogged = self.backlogged.notified();
-            if let Some(there) = self.state.lock().has_backlog() {
-                return there;
+            if let Some(has_backlog) = self.state.lock().has_backlog() {
+                return has_backlog;
             }
             backlogged.await;
         }
     }
 
-    /// The key of the backlog that was written last, which the caller owns until [`Queue::done`].
-    pub fn take_behind(&self) -> Option<ObjectKey> {
+    /// Takes the most recently written key from the backlog. The caller owns it until
+    /// [`Queue::done`].
+    pub fn take_from_backlog(&self) -> Option<ObjectKey> {
         let mut state = self.state.lock();
-        let ((Reverse(written), _), key) = state.backlog.pop_first()?;
-        state.written.remove(&key);
-        state.working.insert(key.clone(), (Some(written), Instant::now()));
+        let ((Reverse(revision), _), key) = state.backlog.pop_first()?;
+        state.backlog_index.remove(&key);
+        state.processing.insert(key.clone(), (Some(revision), Instant::now()));
         Some(key)
     }
 
-    /// When a key that is worked on was written, if it is of the backlog.
-    pub fn behind(&self, key: &ObjectKey) -> Option<Revision> {
-        self.state.lock().working.get(key)?.0
+    /// Returns the write revision of a key that is being processed, if it came from the backlog.
+    pub fn backlog_revision(&self, key: &ObjectKey) -> Option<Revision> {
+        self.state.lock().processing.get(key)?.0
     }
 
-    /// Adds a key after a delay; an earlier due time that it already has stays.
+    /// Adds a key after a delay, unless it is already due sooner.
     pub fn add_after(&self, key: ObjectKey, delay: Duration) {
         let mut state = self.state.lock();
         let at = Instant::now() + delay;
-        if let Some(&(due, number)) = state.due.get(&key) {
+        if let Some(&(due, sequence)) = state.due.get(&key) {
             if due <= at {
                 return;
             }
-            state.later.remove(&(due, number));
+            state.delayed.remove(&(due, sequence));
         }
-        state.next_number += 1;
-        let slot = (at, state.next_number);
-        state.later.insert(slot, key.clone());
-        state.due.insert(key, slot);
+        state.next_sequence += 1;
+        let position = (at, state.next_sequence);
+        state.delayed.insert(position, key.clone());
+        state.due.insert(key, position);
         drop(state);
         self.changed.notify_one();
     }
 
-    /// Adds a key after its back-off, which grows with every call until [`Queue::forget`].
+    /// Adds a key after a backoff delay, which grows with every call until [`Queue::forget`].
     pub fn retry(&self, key: ObjectKey) {
         self.metrics.retries.inc();
-        self.back_off(key, RETRY_FIRST);
+        self.back_off(key, RETRY_DELAY_MIN);
     }
 
-    /// The same for a key that did not fail: it begins with a longer time.
-    pub fn look_later(&self, key: ObjectKey) {
-        self.back_off(key, LATER_FIRST);
+    /// Like [`Queue::retry`], but for a key that did not fail. The initial delay is longer.
+    pub fn recheck_later(&self, key: ObjectKey) {
+        self.back_off(key, RECHECK_DELAY_MIN);
     }
 
     fn back_off(&self, key: ObjectKey, first: Duration) {
@@ -159,18 +164,18 @@ impl Queue {
             *count += 1;
             *count - 1
         };
-        self.add_after(key, first.saturating_mul(1 << failures.min(20)).min(RETRY_MOST));
+        self.add_after(key, first.saturating_mul(1 << failures.min(20)).min(RETRY_DELAY_MAX));
     }
 
-    /// Ends a key's back-off.
+    /// Resets a key's backoff.
     pub fn forget(&self, key: &ObjectKey) {
         self.state.lock().failures.remove(key);
     }
 
-    /// The next key that has changed, which the caller owns until [`Queue::done`]. `None` when the
-    /// queue is closed.
+    /// Waits for the next changed key, which the caller owns until [`Queue::done`]. Returns `None`
+    /// if the queue is closed.
     pub async fn next(&self) -> Option<ObjectKey> {
-        let free = Free::new(&self.state);
+        let idle = IdleGuard::new(&self.state);
         loop {
             let changed = self.changed.notified();
             let due = {
@@ -183,16 +188,17 @@ impl Queue {
                 self.n_waiting.fetch_add(promoted, Ordering::Relaxed);
                 if let Some((key, waited)) = state.take() {
                     self.metrics.queue_duration.observe(waited.as_secs_f64());
-                    // The next worker that looks must not count this one.
-                    state.n_free -= 1;
-                    std::mem::forget(free);
+                    // Update the count under the lock, so that the next worker does not see this
+                    // one as idle.
+                    state.n_idle -= 1;
+                    std::mem::forget(idle);
                     self.n_waiting.fetch_sub(1, Ordering::Relaxed);
                     if !state.ready.is_empty() {
                         self.changed.notify_one();
                     }
                     return Some(key);
                 }
-                state.later.keys().next().map(|(at, _)| *at)
+                state.delayed.keys().next().map(|(at, _)| *at)
             };
             match due {
                 Some(at) => {
@@ -203,7 +209,7 @@ impl Queue {
         }
     }
 
-    /// Gives a key back; it is ready again when it was added meanwhile.
+    /// Marks a key as processed. Requeues it if it was added again in the meantime.
     pub fn done(&self, key: &ObjectKey) {
         let mut state = self.state.lock();
         state.release(key);
@@ -212,13 +218,13 @@ impl Queue {
             state.ready.push(&key.cluster, key.clone());
             self.n_waiting.fetch_add(1, Ordering::Relaxed);
         }
-        // The last free worker may have waited for this cluster.
+        // The last idle worker may have been waiting for this cluster.
         if !state.ready.is_empty() {
             self.changed.notify_one();
         }
     }
 
-    /// Ends every [`Queue::next`].
+    /// Closes the queue, so that all calls to [`Queue::next`] return `None`.
     pub fn close(&self) {
         self.state.lock().closed = true;
         self.changed.notify_one();
@@ -226,50 +232,50 @@ impl Queue {
     }
 }
 
-/// A worker that waits for a key.
-struct Free<'a>(&'a Mutex<State>);
+/// Counts a worker as idle until dropped.
+struct IdleGuard<'a>(&'a Mutex<State>);
 
-impl<'a> Free<'a> {
+impl<'a> IdleGuard<'a> {
     fn new(state: &'a Mutex<State>) -> Self {
-        state.lock().n_free += 1;
+        state.lock().n_idle += 1;
         Self(state)
     }
 }
 
-impl Drop for Free<'_> {
+impl Drop for IdleGuard<'_> {
     fn drop(&mut self) {
-        self.0.lock().n_free -= 1;
+        self.0.lock().n_idle -= 1;
     }
 }
 
 impl State {
-    /// True when a worker may have something to do.
+    /// Marks a key as dirty. Returns `true` if it became ready for a worker.
     fn add(&mut self, key: ObjectKey) -> bool {
-        if let Some((written, number)) = self.written.remove(&key) {
-            self.backlog.remove(&(Reverse(written), number));
+        if let Some((revision, sequence)) = self.backlog_index.remove(&key) {
+            self.backlog.remove(&(Reverse(revision), sequence));
         }
         let n_dirty = self.dirty.len();
         self.dirty.entry(key.clone()).or_insert_with(Instant::now);
-        if self.dirty.len() == n_dirty || self.working.contains_key(&key) {
+        if self.dirty.len() == n_dirty || self.processing.contains_key(&key) {
             return false;
         }
         self.ready.push(&key.cluster.clone(), key);
         true
     }
 
-    /// The next key for a worker, and how long it has waited.
+    /// Takes the next key for a worker, and returns it with the time it spent waiting.
     fn take(&mut self) -> Option<(ObjectKey, Duration)> {
-        let (is_last, busy) = (self.n_free == 1, &self.busy);
-        let key = self.ready.pop_of(|cluster| !is_last || !busy.contains_key(cluster))?;
+        let (is_last, busy) = (self.n_idle == 1, &self.busy);
+        let key = self.ready.pop_matching(|cluster| !is_last || !busy.contains_key(cluster))?;
         let waited = self.dirty.remove(&key).map_or(Duration::ZERO, |since| since.elapsed());
-        self.working.insert(key.clone(), (None, Instant::now()));
+        self.processing.insert(key.clone(), (None, Instant::now()));
         *self.busy.entry(key.cluster.clone()).or_default() += 1;
         Some((key, waited))
     }
 
-    /// Notes that nobody works on a key any longer.
+    /// Records that a key is no longer being processed.
     fn release(&mut self, key: &ObjectKey) {
-        if !matches!(self.working.remove(key), Some((None, _))) {
+        if !matches!(self.processing.remove(key), Some((None, _))) {
             return;
         }
         if let Some(n) = self.busy.get_mut(&key.cluster) {
@@ -280,54 +286,55 @@ impl State {
         }
     }
 
-    /// True when the backlog has grown.
-    fn add_behind(&mut self, key: ObjectKey, written: Revision) -> bool {
-        if self.working.contains_key(&key) {
+    /// Adds a key to the backlog. Returns `true` if the backlog changed.
+    fn add_to_backlog(&mut self, key: ObjectKey, revision: Revision) -> bool {
+        if self.processing.contains_key(&key) {
             self.dirty.entry(key).or_insert_with(Instant::now);
             return false;
         }
         if self.dirty.contains_key(&key) {
             return false;
         }
-        if let Some(&(before, number)) = self.written.get(&key) {
-            if before >= written {
+        if let Some(&(before, sequence)) = self.backlog_index.get(&key) {
+            if before >= revision {
                 return false;
             }
-            self.backlog.remove(&(Reverse(before), number));
+            self.backlog.remove(&(Reverse(before), sequence));
         }
-        self.next_number += 1;
-        self.written.insert(key.clone(), (written, self.next_number));
-        self.backlog.insert((Reverse(written), self.next_number), key);
+        self.next_sequence += 1;
+        self.backlog_index.insert(key.clone(), (revision, self.next_sequence));
+        self.backlog.insert((Reverse(revision), self.next_sequence), key);
         true
     }
 
-    /// `None` while there may come one.
+    /// Returns `Some(false)` if the queue is closed, `Some(true)` if there is a backlog, and `None`
+    /// if the caller should wait.
     fn has_backlog(&self) -> Option<bool> {
         (self.closed || !self.backlog.is_empty()).then_some(!self.closed)
     }
 
-    /// Gives memory back after a burst of keys.
+    /// Frees memory after a burst of keys.
     fn shrink(&mut self) {
         if self.ready.is_empty() {
-            self.ready.shrink_to(CAPACITY_KEPT);
-            self.dirty.shrink_to(CAPACITY_KEPT);
-            self.working.shrink_to(CAPACITY_KEPT);
+            self.ready.shrink_to(IDLE_CAPACITY);
+            self.dirty.shrink_to(IDLE_CAPACITY);
+            self.processing.shrink_to(IDLE_CAPACITY);
         }
-        if self.written.is_empty() {
-            self.written.shrink_to(CAPACITY_KEPT);
+        if self.backlog_index.is_empty() {
+            self.backlog_index.shrink_to(IDLE_CAPACITY);
         }
         if self.due.is_empty() {
-            self.due.shrink_to(CAPACITY_KEPT);
+            self.due.shrink_to(IDLE_CAPACITY);
         }
         if self.failures.is_empty() {
-            self.failures.shrink_to(CAPACITY_KEPT);
+            self.failures.shrink_to(IDLE_CAPACITY);
         }
     }
 
-    /// How many keys are ready now that were to come later.
+    /// Queues the delayed keys that are due. Returns how many became ready.
     fn promote(&mut self, now: Instant) -> usize {
         let mut promoted = 0;
-        while let Some(first) = self.later.first_entry() {
+        while let Some(first) = self.delayed.first_entry() {
             if first.key().0 > now {
                 break;
             }
@@ -348,21 +355,21 @@ mod tests {
         ObjectKey { cluster: ClusterName::root(), namespace: "".into(), name: name.into() }
     }
 
-    fn of(cluster: &str, name: &str) -> ObjectKey {
-        ObjectKey { cluster: ClusterName::parse(cluster).expect("a name"), ..key(name) }
+    fn key_in(cluster: &str, name: &str) -> ObjectKey {
+        ObjectKey { cluster: ClusterName::parse(cluster).expect("valid cluster name"), ..key(name) }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_is_worked_on_once_at_a_time() {
+    async fn key_is_never_processed_concurrently() {
         let queue = Queue::new("test", Arc::default());
         queue.add(key("a"));
         queue.add(key("a"));
-        queue.add(of("other", "b"));
+        queue.add(key_in("other", "b"));
         assert_eq!(queue.next().await, Some(key("a")));
         queue.add(key("a"));
-        assert_eq!(queue.next().await, Some(of("other", "b")));
-        let waits = tokio::time::timeout(Duration::from_secs(9), queue.next()).await;
-        assert!(waits.is_err(), "a is still being worked on");
+        assert_eq!(queue.next().await, Some(key_in("other", "b")));
+        let result = tokio::time::timeout(Duration::from_secs(9), queue.next()).await;
+        assert!(result.is_err(), "a is still being processed");
         queue.done(&key("a"));
         assert_eq!(queue.next().await, Some(key("a")));
     }
@@ -372,77 +379,78 @@ mod tests {
         let queue = Arc::new(Queue::new("test", Arc::default()));
         let worker = || {
             let queue = queue.clone();
-            tokio::spawn(async move { queue.next().await.expect("it is open") })
+            tokio::spawn(async move { queue.next().await.expect("the queue is open") })
         };
         let workers = [worker(), worker(), worker()];
         tokio::time::sleep(Duration::from_millis(1)).await;
         for name in ["1", "2", "3"] {
-            queue.add(of("a1", name));
+            queue.add(key_in("a1", name));
         }
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert_eq!(workers.iter().filter(|worker| worker.is_finished()).count(), 2);
-        queue.add(of("b1", "4"));
+        queue.add(key_in("b1", "4"));
         let mut taken = Vec::new();
         for worker in workers {
             taken.push(worker.await.expect("a key"));
         }
         taken.sort();
-        assert_eq!(taken, [of("a1", "1"), of("a1", "2"), of("b1", "4")]);
-        // A worker that is the only one works for every cluster, one key at a time.
+        assert_eq!(taken, [key_in("a1", "1"), key_in("a1", "2"), key_in("b1", "4")]);
+        // The last idle worker takes a cluster's key once no other worker is processing that
+        // cluster.
         let only = worker();
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert!(!only.is_finished());
         for key in taken {
             queue.done(&key);
         }
-        assert_eq!(only.await.expect("a key"), of("a1", "3"));
+        assert_eq!(only.await.expect("a key"), key_in("a1", "3"));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_backlog_is_beside_what_changes_and_the_last_written_first() {
+    async fn backlog_is_separate_and_newest_first() {
         let queue = Queue::new("test", Arc::default());
-        for (name, written) in
+        for (name, revision) in
             [("a", 1), ("c", 3), ("b", 2), ("d", 4), ("b", 5), ("e", 0), ("_", 0)]
         {
-            queue.add_behind(key(name), Revision(written));
+            queue.add_to_backlog(key(name), Revision(revision));
         }
         for name in ["d", "x"] {
             queue.add(key(name));
         }
-        queue.add_behind(key("x"), Revision(9));
+        queue.add_to_backlog(key("x"), Revision(9));
         let mut changed = String::new();
         for _ in 0..2 {
             let key = queue.next().await.unwrap();
             changed += &key.name;
             queue.done(&key);
         }
-        assert_eq!(changed, "dx", "d has changed since and is of the backlog no more");
+        assert_eq!(changed, "dx", "d changed, so it should have left the backlog");
         assert!(queue.wait_for_backlog().await);
         let mut backlog = String::new();
-        while let Some(key) = queue.take_behind() {
-            let written = queue.behind(&key).unwrap();
-            backlog += &format!("{}@{written} ", key.name);
+        while let Some(key) = queue.take_from_backlog() {
+            let revision = queue.backlog_revision(&key).unwrap();
+            backlog += &format!("{}@{revision} ", key.name);
             queue.done(&key);
         }
         assert_eq!(backlog, "b@5 c@3 a@1 e@0 _@0 ");
-        let waits = tokio::time::timeout(Duration::from_secs(9), queue.wait_for_backlog()).await;
-        assert!(waits.is_err(), "there is none");
+        let result = tokio::time::timeout(Duration::from_secs(9), queue.wait_for_backlog()).await;
+        assert!(result.is_err(), "the backlog should be empty");
         queue.close();
         assert!(!queue.wait_for_backlog().await);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_of_the_backlog_is_worked_on_once_at_a_time() {
+    async fn backlog_key_is_never_processed_concurrently() {
         let queue = Queue::new("test", Arc::default());
-        queue.add_behind(key("a"), Revision(1));
-        assert_eq!(queue.take_behind(), Some(key("a")));
-        queue.add_behind(key("a"), Revision(2));
-        assert_eq!(queue.take_behind(), None);
-        let waits = tokio::time::timeout(Duration::from_secs(9), queue.next()).await;
-        assert!(waits.is_err(), "a is still being worked on");
+        queue.add_to_backlog(key("a"), Revision(1));
+        assert_eq!(queue.take_from_backlog(), Some(key("a")));
+        queue.add_to_backlog(key("a"), Revision(2));
+        assert_eq!(queue.take_from_backlog(), None);
+        let result = tokio::time::timeout(Duration::from_secs(9), queue.next()).await;
+        assert!(result.is_err(), "a is still being processed");
         queue.done(&key("a"));
         assert_eq!(queue.next().await, Some(key("a")));
-        assert_eq!(queue.behind(&key("a")), None);
+        assert_eq!(queue.backlog_revision(&key("a")), None);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! The trait every controller implements, and what runs it.
+//! The [`Reconciler`] trait that every controller implements, and the [`Runner`] that drives it.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -17,47 +17,50 @@ use tracing::{Instrument, debug, info, info_span, trace, warn};
 
 use crate::queue::Queue;
 
-/// Passes over the backlogs of all queues of a runner that run at once: few, so that what changes
-/// does not wait behind them for a core, and some, so that their writes share commits.
-const BACKLOG_PASSES: usize = 4;
-/// How long such a pass lets go first what has changed, most of it by the passes before.
+/// The number of concurrent backlog reconciles across all queues of a runner. It is low enough to
+/// leave CPU for changed keys, and high enough for writes to share commits.
+const BACKLOG_CONCURRENCY: usize = 4;
+/// The longest time that a backlog reconcile yields to changed keys, most of which result from
+/// earlier backlog reconciles.
 const BACKLOG_WAIT: Duration = Duration::from_millis(20);
 
-/// A reconcile that takes longer is logged.
-const SLOW: Duration = Duration::from_secs(1);
+/// Reconciles that take longer than this are logged.
+const SLOW_THRESHOLD: Duration = Duration::from_secs(1);
 const GAUGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What to do with the key after a pass that did not fail.
+/// Whether to requeue a key after a successful reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Nothing until something changes.
+    /// Do not requeue until something changes.
     Done,
-    /// Look again after this time.
+    /// Requeue after this delay.
     After(Duration),
-    /// Look again, each time after a longer while: a change will most likely come first.
+    /// Requeue with increasing delays. Use this when a change is expected to trigger the next
+    /// reconcile first.
     Later,
 }
 
-/// Why a pass failed; the key is retried with back-off.
+/// A failed reconcile. The key is retried with backoff.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A refusal of the API: conflicts are usual and logged quietly.
+    /// An API error. Conflicts are expected, and only logged at debug level.
     #[error("{0}")]
     Api(#[from] Status),
     #[error("{0}")]
     Other(String),
-    /// A fault of ours that one object sets off. It must not stop the controller for all the
-    /// others.
+    /// A bug triggered by one object. It must not stop the controller from processing the others.
     #[error("the controller panicked")]
     Panicked,
 }
 
-/// One controller: a pass over one key. State between passes is the informer's and the store's.
+/// A controller that reconciles one key at a time. State between reconciles belongs in the informer
+/// and the store.
 #[async_trait]
 pub trait Reconciler: Send + Sync + 'static {
-    /// The name in logs and user agents.
+    /// Returns the name used in logs and user agents.
     fn name(&self) -> &'static str;
-    /// How many keys may be worked on at once; of one cluster all but one, if there are several.
+    /// Returns the number of workers. If there are several, a single cluster can occupy all but
+    /// one.
     fn workers(&self) -> usize {
         3
     }
@@ -73,44 +76,44 @@ pub struct Runner {
     backlog: Arc<Backlog>,
 }
 
-/// What the workers of all backlogs share.
+/// State shared by the backlog workers of all queues.
 struct Backlog {
-    turns: Semaphore,
-    /// Keys of all queues that have changed and wait for a worker.
+    permits: Semaphore,
+    /// The number of changed keys that are waiting for a worker, across all queues.
     n_waiting: Arc<AtomicUsize>,
 }
 
 impl Default for Backlog {
     fn default() -> Self {
-        Self { turns: Semaphore::new(BACKLOG_PASSES), n_waiting: Arc::default() }
+        Self { permits: Semaphore::new(BACKLOG_CONCURRENCY), n_waiting: Arc::default() }
     }
 }
 
 impl Runner {
-    /// A queue for [`Runner::start`].
+    /// Creates a queue for use with [`Runner::start`].
     pub fn queue(&self, name: &str) -> Arc<Queue> {
         Arc::new(Queue::new(name, self.backlog.n_waiting.clone()))
     }
 
-    /// Starts the workers of one reconciler over `queue`.
+    /// Starts a reconciler's workers on `queue`.
     pub fn start(&mut self, reconciler: Arc<dyn Reconciler>, queue: Arc<Queue>) {
         for _ in 0..reconciler.workers() {
-            self.tasks.spawn(work(reconciler.clone(), queue.clone()));
+            self.tasks.spawn(run_worker(reconciler.clone(), queue.clone()));
         }
-        self.tasks.spawn(work_off(reconciler, queue.clone(), self.backlog.clone()));
+        self.tasks.spawn(run_backlog_worker(reconciler, queue.clone(), self.backlog.clone()));
         self.gauges.spawn(update_gauges(queue.clone()));
         self.queues.push(queue);
     }
 
-    /// Waits until a worker has ended, which none does before [`Runner::stop`] unless there is a
-    /// fault in the queue itself.
-    pub async fn ended(&mut self) {
+    /// Waits until a worker exits. Before [`Runner::stop`], this only happens if the queue itself
+    /// has a bug.
+    pub async fn wait_for_exit(&mut self) {
         if self.tasks.join_next().await.is_none() {
             std::future::pending().await
         }
     }
 
-    /// Lets passes that run finish, and returns when all have.
+    /// Closes the queues and waits for running reconciles to finish.
     pub async fn stop(mut self) {
         for queue in &self.queues {
             queue.close();
@@ -120,50 +123,55 @@ impl Runner {
     }
 }
 
-async fn work(reconciler: Arc<dyn Reconciler>, queue: Arc<Queue>) {
+async fn run_worker(reconciler: Arc<dyn Reconciler>, queue: Arc<Queue>) {
     while let Some(key) = queue.next().await {
-        pass(&*reconciler, &queue, key).await;
+        reconcile_key(&*reconciler, &queue, key).await;
     }
 }
 
-/// Works the backlog off, whenever it is its turn among the queues and little else waits.
-async fn work_off(reconciler: Arc<dyn Reconciler>, queue: Arc<Queue>, backlog: Arc<Backlog>) {
+/// Processes a queue's backlog, sharing permits with the other queues and giving priority to
+/// changed keys.
+async fn run_backlog_worker(
+    reconciler: Arc<dyn Reconciler>,
+    queue: Arc<Queue>,
+    backlog: Arc<Backlog>,
+) {
     while queue.wait_for_backlog().await {
-        let Ok(_turn) = backlog.turns.acquire().await else { return };
+        let Ok(_permit) = backlog.permits.acquire().await else { return };
         let until = Instant::now() + BACKLOG_WAIT;
         while backlog.n_waiting.load(Ordering::Relaxed) > 0 && Instant::now() < until {
             sleep(Duration::from_millis(1)).await;
         }
-        if let Some(key) = queue.take_behind() {
-            pass(&*reconciler, &queue, key).await;
+        if let Some(key) = queue.take_from_backlog() {
+            reconcile_key(&*reconciler, &queue, key).await;
         }
-        // A pass that has nothing to wait for would keep its core.
+        // Otherwise, reconciles that never await would monopolize the thread.
         yield_now().await;
     }
 }
 
 async fn update_gauges(queue: Arc<Queue>) {
     loop {
-        // All queues wake up at the same moment.
+        // Align to the second, so that all queues wake up together.
         let into_second = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         sleep(GAUGE_INTERVAL - Duration::from_nanos(into_second.into())).await;
         queue.update_gauges();
     }
 }
 
-async fn pass(reconciler: &dyn Reconciler, queue: &Queue, key: ObjectKey) {
-    let (controller, began) = (reconciler.name(), Instant::now());
+async fn reconcile_key(reconciler: &dyn Reconciler, queue: &Queue, key: ObjectKey) {
+    let (controller, started) = (reconciler.name(), Instant::now());
     let span =
         info_span!("reconcile", controller, cluster = %key.cluster, %key, otel.status_code = Empty);
-    // The panic hook has logged where a panic happened.
+    // The panic hook logs the location of a panic.
     let outcome =
         AssertUnwindSafe(reconciler.reconcile(&key)).catch_unwind().instrument(span.clone()).await;
     let outcome =
         outcome.inspect_err(|_| queue.metrics.panics.inc()).unwrap_or(Err(Error::Panicked));
-    let took = began.elapsed();
+    let took = started.elapsed();
     queue.metrics.work_duration.observe(took.as_secs_f64());
     match &outcome {
-        Ok(_) if took >= SLOW => info!(controller, %key, ?took, "reconcile was slow"),
+        Ok(_) if took >= SLOW_THRESHOLD => info!(controller, %key, ?took, "reconcile was slow"),
         Ok(_) => trace!(controller, %key, ?took, "reconciled"),
         Err(Error::Api(error)) if matches!(error.code, 404 | 409) => {
             debug!(controller, %key, ?took, %error, "reconcile saw a stale object");
@@ -179,7 +187,7 @@ async fn pass(reconciler: &dyn Reconciler, queue: &Queue, key: ObjectKey) {
             queue.forget(&key);
             queue.add_after(key.clone(), delay);
         }
-        Ok(Next::Later) => queue.look_later(key.clone()),
+        Ok(Next::Later) => queue.recheck_later(key.clone()),
         Err(_) => queue.retry(key.clone()),
     }
     queue.done(&key);
@@ -193,15 +201,15 @@ mod tests {
 
     use super::*;
 
-    /// Panics at the first two passes over `bad`, and notes the others.
+    /// Panics the first two times it reconciles `bad`, and records all other reconciles.
     #[derive(Default)]
-    struct Fragile {
+    struct PanickingReconciler {
         n_panics: AtomicUsize,
         done: Mutex<Vec<String>>,
     }
 
     #[async_trait]
-    impl Reconciler for Fragile {
+    impl Reconciler for PanickingReconciler {
         fn name(&self) -> &'static str {
             "fragile"
         }
@@ -220,29 +228,29 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_panic_costs_neither_the_key_nor_the_worker() {
+    async fn retries_key_and_keeps_worker_after_panic() {
         let key = |name: &str| ObjectKey {
             cluster: ClusterName::root(),
             namespace: "".into(),
             name: name.into(),
         };
-        let before = crate::metrics::Metrics::of("test").panics.get();
+        let before = crate::metrics::Metrics::for_queue("test").panics.get();
         for backlog in [false, true] {
-            let fragile = Arc::new(Fragile::default());
+            let reconciler = Arc::new(PanickingReconciler::default());
             let mut runner = Runner::default();
             let queue = runner.queue("test");
-            runner.start(fragile.clone(), queue.clone());
+            runner.start(reconciler.clone(), queue.clone());
             for name in ["bad", "good"] {
                 match backlog {
-                    true => queue.add_behind(key(name), fp_base::Revision(1)),
+                    true => queue.add_to_backlog(key(name), fp_base::Revision(1)),
                     false => queue.add(key(name)),
                 }
             }
-            let ended = timeout(Duration::from_secs(60), runner.ended()).await;
-            assert!(ended.is_err(), "a worker has ended");
+            let exited = timeout(Duration::from_secs(60), runner.wait_for_exit()).await;
+            assert!(exited.is_err(), "a worker exited");
             runner.stop().await;
-            assert_eq!(*fragile.done.lock(), ["good", "bad"]);
+            assert_eq!(*reconciler.done.lock(), ["good", "bad"]);
         }
-        assert_eq!(crate::metrics::Metrics::of("test").panics.get() - before, 4);
+        assert_eq!(crate::metrics::Metrics::for_queue("test").panics.get() - before, 4);
     }
 }

@@ -1,4 +1,5 @@
-//! A backend that shows some of another one's objects. The others do not exist for its callers.
+//! A backend that exposes a subset of another backend's objects. Callers cannot tell that the other
+//! objects exist.
 
 use std::sync::Arc;
 
@@ -7,13 +8,13 @@ use fp_base::{ClusterName, Gr, Revision};
 use fp_informer::{Change, ChangeKind, Entry, ObjectKey};
 use fp_object::{Object, json};
 use fp_registry::{
-    Backend, Error, Freshness, Guard, ListQuery, Page, Place, Step, Watch, WatchFrom,
+    Backend, Collection, Error, Freshness, Guard, ListQuery, Page, Watch, WatchFrom, WatchItem,
 };
 use fp_schema::ResourceInfo;
 
 pub type Filter = Arc<dyn Fn(&Entry) -> bool + Send + Sync>;
 
-pub struct Filtered {
+pub struct FilteredBackend {
     pub inner: Arc<dyn Backend>,
     pub filter: Filter,
 }
@@ -23,9 +24,10 @@ struct FilteredWatch {
     filter: Filter,
 }
 
-impl Filtered {
-    /// A conflict carries the current object, on which the write is retried.
-    fn hide(&self, error: Error) -> Error {
+impl FilteredBackend {
+    /// Removes hidden objects from an error. A conflict includes the current object, which would be
+    /// used to retry the write.
+    fn filter_error(&self, error: Error) -> Error {
         match error {
             Error::Conflict(current) => {
                 Error::Conflict(current.filter(|entry| (self.filter)(entry)))
@@ -36,39 +38,40 @@ impl Filtered {
     }
 }
 
-/// Updates and deletes need no check: they name the revision of an object that `get` has shown.
+/// Updates and deletes need no check, because they require the revision of an object that `get`
+/// returned.
 #[async_trait]
-impl Backend for Filtered {
+impl Backend for FilteredBackend {
     async fn get(
         &self,
         info: &Arc<ResourceInfo>,
         key: &ObjectKey,
         freshness: Freshness,
     ) -> Result<Option<Arc<Entry>>, Error> {
-        let found = self.inner.get(info, key, freshness).await.map_err(|e| self.hide(e))?;
+        let found = self.inner.get(info, key, freshness).await.map_err(|e| self.filter_error(e))?;
         Ok(found.filter(|entry| (self.filter)(entry)))
     }
 
-    async fn list(&self, place: Place<'_>, query: ListQuery<'_>) -> Result<Page, Error> {
+    async fn list(&self, collection: Collection<'_>, query: ListQuery<'_>) -> Result<Page, Error> {
         let both = |entry: &Entry| {
             (self.filter)(entry) && query.filter.is_none_or(|selects| selects(entry))
         };
-        let page = self.inner.list(place, ListQuery { filter: Some(&both), ..query }).await?;
+        let page = self.inner.list(collection, ListQuery { filter: Some(&both), ..query }).await?;
         Ok(Page { remaining: None, unreadable: Vec::new(), ..page })
     }
 
-    fn reads_history(&self, place: &Place<'_>, freshness: Freshness) -> bool {
-        self.inner.reads_history(place, freshness)
+    fn reads_history(&self, collection: &Collection<'_>, freshness: Freshness) -> bool {
+        self.inner.reads_history(collection, freshness)
     }
 
     async fn revision(&self, freshness: Freshness) -> Result<Revision, Error> {
         self.inner.revision(freshness).await
     }
 
-    async fn count(&self, place: Place<'_>) -> Result<u64, Error> {
+    async fn count(&self, collection: Collection<'_>) -> Result<u64, Error> {
         let all =
             ListQuery { freshness: Freshness::Any, start_after: None, limit: 0, filter: None };
-        Ok(self.list(place, all).await?.entries.len() as u64)
+        Ok(self.list(collection, all).await?.entries.len() as u64)
     }
 
     async fn create(
@@ -89,7 +92,10 @@ impl Backend for Filtered {
         object: &Object,
         guards: &[Guard],
     ) -> Result<Arc<Entry>, Error> {
-        self.inner.update(info, key, expected, object, guards).await.map_err(|e| self.hide(e))
+        self.inner
+            .update(info, key, expected, object, guards)
+            .await
+            .map_err(|e| self.filter_error(e))
     }
 
     async fn delete(
@@ -99,7 +105,7 @@ impl Backend for Filtered {
         expected: Revision,
         guards: &[Guard],
     ) -> Result<Arc<Entry>, Error> {
-        self.inner.delete(info, key, expected, guards).await.map_err(|e| self.hide(e))
+        self.inner.delete(info, key, expected, guards).await.map_err(|e| self.filter_error(e))
     }
 
     /// An unreadable object never passes the filter.
@@ -107,22 +113,28 @@ impl Backend for Filtered {
         Err(Error::NotFound)
     }
 
-    /// A whole cluster is never visible here.
+    /// Purging is not supported, because a filtered backend never exposes a whole cluster.
     async fn purge(&self, _: &ClusterName, _: &Gr, _: &[Guard]) -> Result<usize, Error> {
         Err(Error::NotFound)
     }
 
-    async fn watch(&self, place: Place<'_>, from: WatchFrom) -> Result<Box<dyn Watch>, Error> {
-        let inner = self.inner.watch(place, from).await?;
+    async fn watch(
+        &self,
+        collection: Collection<'_>,
+        from: WatchFrom,
+    ) -> Result<Box<dyn Watch>, Error> {
+        let inner = self.inner.watch(collection, from).await?;
         Ok(Box::new(FilteredWatch { inner, filter: self.filter.clone() }))
     }
 }
 
 #[async_trait]
 impl Watch for FilteredWatch {
-    async fn next(&mut self) -> Result<Vec<Step>, Error> {
+    async fn next(&mut self) -> Result<Vec<WatchItem>, Error> {
         let steps = self.inner.next().await?.into_iter().filter_map(|step| match step {
-            Step::Change(change) => visible_change(change, &*self.filter).map(Step::Change),
+            WatchItem::Change(change) => {
+                visible_change(change, &*self.filter).map(WatchItem::Change)
+            }
             other => Some(other),
         });
         Ok(steps.collect())
@@ -141,8 +153,8 @@ impl Watch for FilteredWatch {
     }
 }
 
-/// An object that starts to pass the filter is added. One that stops is deleted, in its last visible
-/// state.
+/// Translates a change for a filtered watch. An object that starts matching the filter is reported
+/// as added. An object that stops matching is reported as deleted, with its last visible state.
 fn visible_change(change: Change, is_visible: &dyn Fn(&Entry) -> bool) -> Option<Change> {
     let Some(old) = change.old.as_ref().filter(|_| change.kind == ChangeKind::Modified) else {
         return is_visible(&change.entry).then_some(change);

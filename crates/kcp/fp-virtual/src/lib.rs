@@ -1,6 +1,6 @@
-//! Virtual workspaces. Each one is a function that derives a `Surface` from the shard's.
+//! Virtual workspaces. Each one is a function that derives a `Surface` from the shard's surface.
 //!
-//! Deliberately absent: where they are mounted, HTTP.
+//! This crate does not deal with HTTP or with mounting them.
 
 mod filtered;
 pub mod lifecycle;

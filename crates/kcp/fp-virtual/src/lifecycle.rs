@@ -1,11 +1,11 @@
-//! `initializingworkspaces` and `terminatingworkspaces`, where the controller of a WorkspaceType
-//! works on the workspaces that wait for it.
+//! The `initializingworkspaces` and `terminatingworkspaces` virtual workspaces. A WorkspaceType's
+//! controller uses them to access the workspaces that are waiting for it.
 //!
-//! | URL below the key                  | serves                                        |
+//! | URL below the key                  | Serves                                        |
 //! |------------------------------------|-----------------------------------------------|
 //! | `/clusters/*`                      | list and watch of the waiting LogicalClusters |
-//! | `/clusters/<c>/...logicalclusters` | get, and updates of the status                |
-//! | `/clusters/<c>/...`                | the content of the workspace, while it waits  |
+//! | `/clusters/<c>/...logicalclusters` | get and status updates                        |
+//! | `/clusters/<c>/...`                | the content of a waiting workspace            |
 //!
 //! Source: kcp's `pkg/virtual/{initializing,terminating}workspaces`.
 
@@ -23,17 +23,18 @@ use fp_kcp::names::group;
 use fp_schema::ResourceInfo;
 use fp_verbs::request::Action;
 use fp_verbs::surface::{DeriveSurface, VirtualRequest};
-use fp_verbs::{Resolved, Surface};
+use fp_verbs::{Resolution, Surface};
 
 use self::gate::{Access, Gates};
 use self::hook::Hook;
 pub use self::hook::Lifecycle;
-use crate::filtered::Filtered;
+use crate::filtered::FilteredBackend;
 use crate::single::SingleResource;
 
 const LOGICAL_CLUSTERS: &str = "logicalclusters";
 
-/// The key of the virtual workspace is an initializer or a terminator: `<cluster>:<type>`.
+/// Creates the virtual workspace. Its key is the name of an initializer or terminator,
+/// `<cluster>:<type>`.
 pub fn workspace(
     lifecycle: Lifecycle,
     shard: Arc<Surface>,
@@ -63,7 +64,8 @@ fn access(request: &VirtualRequest<'_>, hook: &Hook, gates: &Gates) -> Access {
         Action::Resource { path, .. } => {
             path.group != group::CORE || path.resource != LOGICAL_CLUSTERS
         }
-        // Discovery shows the workspace's own APIs only while it waits.
+        // Discovery only lists the workspace's own APIs while the workspace is waiting for the
+        // hook.
         Action::Path { .. } => {
             gates.logical_cluster(cluster).is_some_and(|entry| hook.selects(&entry))
         }
@@ -71,7 +73,7 @@ fn access(request: &VirtualRequest<'_>, hook: &Hook, gates: &Gates) -> Access {
     if is_content { Access::Content } else { Access::LogicalClusters }
 }
 
-/// A surface with only the LogicalClusters that wait for `hook`.
+/// Builds a surface that only serves the LogicalClusters that are waiting for `hook`.
 fn logical_clusters(shard: &Surface, hook: Arc<Hook>, scope: &ClusterScope) -> Surface {
     let verbs = if scope.one().is_some() { vec!["get"] } else { vec!["get", "list", "watch"] };
     let info = match shard.resolver.resolve(
@@ -81,22 +83,22 @@ fn logical_clusters(shard: &Surface, hook: Arc<Hook>, scope: &ClusterScope) -> S
         None,
         false,
     ) {
-        Resolved::Found(info) => {
+        Resolution::Found(info) => {
             // OpenAPI documents are cached by this hash, and they depend on the verbs.
             let content_hash = info.content_hash.wrapping_add(verbs.len() as u64);
             Some(Arc::new(ResourceInfo { verbs, content_hash, ..(*info).clone() }))
         }
-        Resolved::Unknown | Resolved::Unavailable(_) => None,
+        Resolution::Unknown | Resolution::Unavailable(_) => None,
     };
-    // The table of trusted metadata reserves all conditions. `OwnStatus` takes its place, and is
-    // stricter about everything else.
+    // The trusted metadata plugin would reject any change to conditions. Replace it with
+    // `OwnStatus`, which is stricter about everything else.
     let mut plugins = shard.admission.0.clone();
     plugins.retain(|plugin| plugin.name() != fp_kcp::trusted::PLUGIN);
     plugins.insert(0, Arc::new(status::OwnStatus(hook.clone())));
     let filter = Arc::new(move |entry: &_| hook.selects(entry));
     Surface {
         resolver: Arc::new(SingleResource(info)),
-        backend: Arc::new(Filtered { inner: shard.backend.clone(), filter }),
+        backend: Arc::new(FilteredBackend { inner: shard.backend.clone(), filter }),
         admission: Chain(plugins),
         ..shard.clone()
     }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use fp_base::ClusterScope;
 use fp_schema::ResourceInfo;
-use fp_verbs::{Resolved, Resolver};
+use fp_verbs::{Resolution, Resolver};
 use tokio::sync::watch;
 
-/// `None` while bootstrap has not defined the resource.
+/// The served resource, or `None` until bootstrap has defined it.
 pub struct SingleResource(pub Option<Arc<ResourceInfo>>);
 
 impl Resolver for SingleResource {
@@ -18,15 +18,15 @@ impl Resolver for SingleResource {
         resource: &str,
         identity: Option<&str>,
         _: bool,
-    ) -> Resolved {
+    ) -> Resolution {
         match &self.0 {
             Some(info)
                 if (&*info.gr.group, &*info.gr.resource, identity) == (group, resource, None) =>
             {
-                Resolved::Found(info.clone())
+                Resolution::Found(info.clone())
             }
-            Some(_) => Resolved::Unknown,
-            None => Resolved::Unavailable("the server is still starting".into()),
+            Some(_) => Resolution::Unknown,
+            None => Resolution::Unavailable("the server is still starting".into()),
         }
     }
 
@@ -38,7 +38,11 @@ impl Resolver for SingleResource {
         self.0.as_ref().map_or(0, |info| info.content_hash)
     }
 
-    fn ends(&self, _: &ClusterScope, _: &ResourceInfo) -> Option<watch::Receiver<bool>> {
+    fn watch_stop_signal(
+        &self,
+        _: &ClusterScope,
+        _: &ResourceInfo,
+    ) -> Option<watch::Receiver<bool>> {
         None
     }
 

@@ -1,56 +1,57 @@
-//! No more than ten managers that update: the oldest of a version become one.
+//! Limits an object to ten `Update` managers by merging the oldest entries of each API version.
 
-use crate::managed::{Managed, Manager, seconds};
+use crate::managed::{ManagedFields, Manager, unix_seconds};
 use crate::set::Set;
 
-/// As many as in `managedfields/internal/manager.go`.
+/// The same limit as in `managedfields/internal/manager.go`.
 const UPDATERS_MAX: usize = 10;
 const BUCKET: &str = "ancient-changes";
 
-pub fn cap_updaters(managed: &mut Managed) {
-    let updates = managed.shares.iter().filter(|(_, share)| !share.applied);
+pub fn cap_updaters(managed: &mut ManagedFields) {
+    let updates = managed.managers.iter().filter(|(_, owned)| !owned.applied);
     let mut updaters: Vec<(i64, String, Manager)> = updates
-        .map(|(manager, share)| {
-            (seconds(share.time.as_deref()), manager.identity(), manager.clone())
+        .map(|(manager, owned)| {
+            (unix_seconds(owned.time.as_deref()), manager.identity(), manager.clone())
         })
         .collect();
     if updaters.len() <= UPDATERS_MAX {
         return;
     }
     updaters.sort();
-    let mut over = updaters.len() - UPDATERS_MAX;
-    // The first of each version stays until a second one joins it.
-    let mut firsts: Vec<Manager> = Vec::new();
+    let mut excess = updaters.len() - UPDATERS_MAX;
+    // The oldest entry of each version is only merged once a second entry with that version is
+    // found.
+    let mut oldest_per_version: Vec<Manager> = Vec::new();
     for (_, _, manager) in updaters {
-        if over == 0 {
+        if excess == 0 {
             return;
         }
-        let Some(share) = managed.shares.get(&manager) else { continue };
-        let version = share.api_version.clone();
-        let of_version = |first: &&Manager| first.api_version == version;
-        let Some(first) = firsts.iter().find(of_version).cloned() else {
-            firsts.push(manager);
+        let Some(owned) = managed.managers.get(&manager) else { continue };
+        let version = owned.api_version.clone();
+        let has_version = |first: &&Manager| first.api_version == version;
+        let Some(first) = oldest_per_version.iter().find(has_version).cloned() else {
+            oldest_per_version.push(manager);
             continue;
         };
         let bucket = Manager {
             name: BUCKET.into(),
-            applies: false,
+            is_apply: false,
             api_version: version,
             subresource: String::new(),
         };
-        if !managed.shares.contains_key(&bucket)
-            && let Some(share) = managed.shares.remove(&first)
+        if !managed.managers.contains_key(&bucket)
+            && let Some(owned) = managed.managers.remove(&first)
         {
-            managed.shares.insert(bucket.clone(), share);
+            managed.managers.insert(bucket.clone(), owned);
         }
-        let time = managed.shares.get(&manager).and_then(|share| share.time.clone());
-        let moved = managed.shares.get(&manager).map(|share| share.set.clone());
-        if let (Some(moved), Some(share)) = (moved, managed.shares.get_mut(&bucket)) {
-            share.set = Set::union([moved, std::mem::take(&mut share.set)]);
-            share.applied = false;
-            share.time = time;
+        let time = managed.managers.get(&manager).and_then(|owned| owned.time.clone());
+        let moved = managed.managers.get(&manager).map(|owned| owned.set.clone());
+        if let (Some(moved), Some(owned)) = (moved, managed.managers.get_mut(&bucket)) {
+            owned.set = Set::union([moved, std::mem::take(&mut owned.set)]);
+            owned.applied = false;
+            owned.time = time;
         }
-        managed.shares.remove(&manager);
-        over -= 1;
+        managed.managers.remove(&manager);
+        excess -= 1;
     }
 }

@@ -1,4 +1,4 @@
-//! Fields that an apply would change and others manage.
+//! Apply conflicts: fields that an apply would change but that other managers own.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,7 +7,7 @@ use crate::element::{Element, Path};
 use crate::managed::Manager;
 use crate::set::Set;
 
-/// How many conflicts are told. Kubernetes tells all.
+/// The maximum number of reported conflicts. Kubernetes has no limit.
 pub const CONFLICTS_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Conflict {
     pub path: Vec<Element>,
 }
 
-/// In the order of the managers, then of the paths. Displays as the message of Kubernetes'
+/// Conflicts, sorted by manager and then by path. `Display` produces the message of the Kubernetes
 /// `Status`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conflicts(pub Vec<Conflict>);
@@ -25,7 +25,7 @@ impl Conflicts {
     pub(crate) fn add(&mut self, manager: &Manager, set: &Set) {
         let room = CONFLICTS_MAX.saturating_sub(self.0.len());
         let mut paths = Vec::new();
-        set.each(&mut |path| {
+        set.for_each_path(&mut |path| {
             if paths.len() < room {
                 paths.push(path.to_vec());
             }
@@ -33,10 +33,11 @@ impl Conflicts {
         self.0.extend(paths.into_iter().map(|path| Conflict { manager: manager.clone(), path }));
     }
 
-    /// `conflict with "x" using v1` and `.spec.y`, for each: the causes of the `Status`.
+    /// Returns the message and field of each `Status` cause, such as `conflict with "x" using v1`
+    /// and `.spec.y`.
     pub fn causes(&self) -> impl Iterator<Item = (String, String)> {
         self.0.iter().map(|conflict| {
-            let manager = Shown(&conflict.manager);
+            let manager = DisplayManager(&conflict.manager);
             (format!("conflict with {manager}"), Path(&conflict.path).to_string())
         })
     }
@@ -45,7 +46,7 @@ impl Conflicts {
 impl fmt::Display for Conflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let [Conflict { manager, path }] = self.0.as_slice() {
-            let (manager, path) = (Shown(manager), Path(path));
+            let (manager, path) = (DisplayManager(manager), Path(path));
             return write!(f, "Apply failed with 1 conflict: conflict with {manager}: {path}");
         }
         let mut grouped: BTreeMap<String, (&Manager, Vec<&[Element]>)> = BTreeMap::new();
@@ -56,19 +57,19 @@ impl fmt::Display for Conflicts {
         write!(f, "Apply failed with {} conflicts: ", self.0.len())?;
         for (i, (manager, paths)) in grouped.values().enumerate() {
             let line = if i > 0 { "\n" } else { "" };
-            write!(f, "{line}conflicts with {}:", Shown(manager))?;
+            write!(f, "{line}conflicts with {}:", DisplayManager(manager))?;
             paths.iter().try_for_each(|path| write!(f, "\n- {}", Path(path)))?;
         }
         Ok(())
     }
 }
 
-/// A manager as messages name it.
-struct Shown<'a>(&'a Manager);
+/// Formats a manager for a conflict message.
+struct DisplayManager<'a>(&'a Manager);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayManager<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Manager { name, applies, api_version, subresource } = self.0;
+        let Manager { name, is_apply: applies, api_version, subresource } = self.0;
         f.write_str(&fp_go::quote(name))?;
         if !subresource.is_empty() {
             write!(f, " with subresource {}", fp_go::quote(subresource))?;

@@ -1,5 +1,5 @@
-//! One step of a field's path: a member's name, an item by its keys, an item by its value, an
-//! index.
+//! The elements of a field path. An element is a field name, or selects a list item by its keys,
+//! value or index.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,22 +7,22 @@ use std::fmt;
 use fp_object::{Value, json};
 use serde_json::Number;
 
-use crate::value::{self, Shown};
+use crate::value::{self, DisplayValue};
 
-/// Integers up to here are floats without loss; in a path that was sent they are floats, as Go
-/// reads them, which shows in messages.
+/// Integers up to this value are exact as floats. We parse them as floats in paths because Go does,
+/// which affects how error messages print them.
 const EXACT_FLOAT_MAX: u64 = 1 << 53;
 
 #[derive(Clone, Debug)]
 pub enum Element {
     Field(Box<str>),
-    /// Sorted by name.
+    /// The key fields of a list item, sorted by name.
     Key(Box<[(Box<str>, Value)]>),
     Value(Box<Value>),
     Index(i64),
 }
 
-/// Why a text is no path element.
+/// An invalid path element.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("key must be 2 characters long:")]
@@ -42,8 +42,8 @@ impl Element {
         Self::Field(name.into())
     }
 
-    /// Reads `f:name`, `k:{...}`, `v:...` or `i:n`; `None` for an element of another kind, which is
-    /// passed over.
+    /// Parses `f:name`, `k:{...}`, `v:...` or `i:n`. Returns `None` for an unknown prefix, which
+    /// callers skip.
     pub fn parse(text: &str) -> Result<Option<Self>, Error> {
         let bytes = text.as_bytes();
         let (Some(kind), Some(colon)) = (bytes.first(), bytes.get(1)) else {
@@ -55,10 +55,10 @@ impl Element {
         let rest = &text[2..];
         Ok(Some(match kind {
             b'f' => Self::Field(rest.into()),
-            b'v' => Self::Value(Box::new(scalar(json::decode_value(rest.as_bytes())?.0))),
+            b'v' => Self::Value(Box::new(int_to_float(json::decode_value(rest.as_bytes())?.0))),
             b'k' => match json::decode_value(rest.as_bytes())?.0 {
                 Value::Object(map) => {
-                    Self::Key(map.into_iter().map(|(k, v)| (k.into(), scalar(v))).collect())
+                    Self::Key(map.into_iter().map(|(k, v)| (k.into(), int_to_float(v))).collect())
                 }
                 Value::Null => Self::Key(Box::default()),
                 _ => return Err(Error::Key(rest.into())),
@@ -68,7 +68,7 @@ impl Element {
         }))
     }
 
-    /// The text that [`parse`](Self::parse) reads.
+    /// Serializes the element. This is the inverse of [`parse`](Self::parse).
     pub fn to_key(&self) -> String {
         match self {
             Self::Field(name) => {
@@ -105,7 +105,7 @@ impl Element {
     }
 }
 
-fn scalar(value: Value) -> Value {
+fn int_to_float(value: Value) -> Value {
     match value.as_i64() {
         Some(int) if int.unsigned_abs() <= EXACT_FLOAT_MAX => {
             Number::from_f64(int as f64).map_or(value, Value::Number)
@@ -148,18 +148,18 @@ impl PartialEq for Element {
 
 impl Eq for Element {}
 
-/// As paths are shown: `.name`, `[name="x"]`, `[="x"]`, `[3]`.
+/// Formats the element as `.name`, `[name="x"]`, `[="x"]` or `[3]`.
 impl fmt::Display for Element {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Field(name) => write!(f, ".{name}"),
-            Self::Value(value) => write!(f, "[={}]", Shown(value)),
+            Self::Value(value) => write!(f, "[={}]", DisplayValue(value)),
             Self::Index(index) => write!(f, "[{index}]"),
             Self::Key(fields) => {
                 f.write_str("[")?;
                 for (i, (name, value)) in fields.iter().enumerate() {
                     let comma = if i > 0 { "," } else { "" };
-                    write!(f, "{comma}{name}={}", Shown(value))?;
+                    write!(f, "{comma}{name}={}", DisplayValue(value))?;
                 }
                 f.write_str("]")
             }
@@ -167,7 +167,7 @@ impl fmt::Display for Element {
     }
 }
 
-/// A path as messages show it.
+/// Formats a path for error messages.
 pub struct Path<'a>(pub &'a [Element]);
 
 impl fmt::Display for Path<'_> {
@@ -181,8 +181,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_both_ways_and_as_shown() {
-        for (text, shown) in [
+    fn round_trips_and_displays_elements() {
+        for (text, displayed) in [
             ("f:name", ".name"),
             ("f:", "."),
             ("f:a:b", ".a:b"),
@@ -197,12 +197,12 @@ mod tests {
         ] {
             let element = Element::parse(text).unwrap().unwrap();
             assert_eq!(element.to_key(), text.replace('<', "\\u003c"));
-            assert_eq!(element.to_string(), shown);
+            assert_eq!(element.to_string(), displayed);
         }
     }
 
     #[test]
-    fn what_is_no_element_is_refused_or_passed_over() {
+    fn rejects_invalid_and_skips_unknown_elements() {
         for (text, want) in [
             ("f", "key must be 2 characters long:"),
             ("name", "missing colon: name"),

@@ -1,5 +1,5 @@
-//! The chain of Kubernetes' field manager as two functions: what a write notes, what an apply makes
-//! (`managedfields/internal`).
+//! The field manager. It implements Kubernetes' chain of managers (`managedfields/internal`) as two
+//! methods, `update` and `apply`.
 
 use std::sync::LazyLock;
 
@@ -8,19 +8,21 @@ use fp_object::{Object, Value};
 use fp_schema::merge::Schema;
 
 use crate::conflict::Conflicts;
-use crate::managed::{self, Managed, Manager, Share};
+use crate::managed::{self, ManagedFields, Manager, OwnedFields};
 use crate::set::{self, Set};
-use crate::updater::{self, Kind};
+use crate::updater::{self, Updater};
 use crate::{cap, last_applied, typed};
 
-/// Who manages what an object without managed fields has, once somebody applies to it.
+/// The manager that takes ownership of the existing fields on the first apply to an object without
+/// managed fields.
 const BEFORE_FIRST_APPLY: &str = "before-first-apply";
-/// The manager of `kubectl apply`, before whose server side there was a client side.
+/// The manager name of `kubectl apply --server-side`. It gets special handling to ease migration
+/// from client-side apply.
 const KUBECTL: &str = "kubectl";
 
-/// Metadata that belongs to nobody (`stripmeta.go`).
+/// The fields that no manager can own (`stripmeta.go`).
 static STRIPPED: LazyLock<Set> = LazyLock::new(|| {
-    const OF_METADATA: [&str; 9] = [
+    const METADATA_FIELDS: [&str; 9] = [
         "name",
         "namespace",
         "creationTimestamp",
@@ -31,64 +33,66 @@ static STRIPPED: LazyLock<Set> = LazyLock::new(|| {
         "managedFields",
         "resourceVersion",
     ];
-    let of_metadata = OF_METADATA.map(|name| Set::field(&["metadata", name]));
+    let metadata_fields = METADATA_FIELDS.map(|name| Set::field(&["metadata", name]));
     let roots = ["apiVersion", "kind", "metadata"].map(|name| Set::field(&[name]));
-    Set::union(of_metadata.into_iter().chain(roots))
+    Set::union(metadata_fields.into_iter().chain(roots))
 });
 
-/// Why an apply is refused.
+/// The reason an apply was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// 400.
+    /// Maps to HTTP 400.
     #[error("{0}")]
     BadRequest(String),
-    /// 409.
+    /// Maps to HTTP 409.
     #[error("{0}")]
     Conflicts(Conflicts),
-    /// 500: among them that the configuration does not fit the kind's schema.
+    /// Maps to HTTP 500. This includes a configuration that does not match the schema.
     #[error("{0}")]
     Internal(String),
 }
 
-/// The field manager of one part of one version of a kind.
+/// The field manager for one version of a resource or subresource.
 #[derive(Clone, Copy)]
 pub struct FieldManager<'a> {
-    pub kind: Kind<'a>,
-    /// `ConfigMap`.
+    pub updater: Updater<'a>,
+    /// The kind, such as `ConfigMap`.
     pub kind_name: &'a str,
-    /// Empty for the main part.
+    /// Empty for the main resource.
     pub subresource: &'a str,
-    /// Makes the kind's object without any content, as a create begins with.
+    /// Returns an empty object of this kind, which is the baseline for a create.
     pub empty: &'a dyn Fn() -> Object,
-    /// RFC 3339, of the moment.
+    /// The current time in RFC 3339 format.
     pub now: &'a str,
 }
 
-/// How an object that exists is told from one that is about to be made.
+/// Returns whether the object is already stored, as opposed to being created.
 fn exists(object: &Object) -> bool {
     !object.uid().is_empty()
 }
 
 impl FieldManager<'_> {
-    /// Notes in `new` what `manager` changes by making it of `live`, which for a create is the
-    /// empty object. An object whose fields cannot be told has no managed fields afterwards.
+    /// Records in `new` that `manager` owns the fields that differ from `live`. For a create,
+    /// `live` is the empty object. If the fields cannot be determined, `new` is left without
+    /// managed fields.
     pub fn update(&self, live: &Object, new: &mut Object, manager: &str) {
         let mut managed = self.decode_for_update(live, new);
         new.remove_at(&["metadata", "managedFields"]);
-        // Objects that are older than managed fields get none by an update.
-        if managed.shares.is_empty() && exists(live) {
+        // An update does not start tracking an existing object that has no managed fields.
+        if managed.managers.is_empty() && exists(live) {
             return;
         }
-        if self.note(live, new, &mut managed, manager).is_ok() {
+        if self.record_update(live, new, &mut managed, manager).is_ok() {
             managed.encode_into(new);
         }
     }
 
-    /// A client may send its own view of the managed fields, or an empty list to be rid of them.
-    fn decode_for_update(&self, live: &Object, new: &Object) -> Managed {
+    /// Returns the managed fields to start from. A client may replace them, or clear them by
+    /// sending an empty list.
+    fn decode_for_update(&self, live: &Object, new: &Object) -> ManagedFields {
         let live = || {
             let entries = managed::entries(live).map_or(&[][..], Vec::as_slice);
-            Managed::decode(entries).unwrap_or_default()
+            ManagedFields::decode(entries).unwrap_or_default()
         };
         let Some(sent) = managed::entries(new).filter(|_| self.subresource.is_empty()) else {
             return live();
@@ -98,56 +102,59 @@ impl FieldManager<'_> {
             [Value::Object(entry)] => entry.values().all(|v| v.is_null() || *v == ""),
             _ => false,
         };
-        match Managed::decode(sent) {
-            _ if is_reset => Managed::default(),
+        match ManagedFields::decode(sent) {
+            _ if is_reset => ManagedFields::default(),
             Ok(managed) => managed,
             Err(_) => live(),
         }
     }
 
-    fn note(
+    fn record_update(
         &self,
         live: &Object,
         new: &Object,
-        managed: &mut Managed,
+        managed: &mut ManagedFields,
         manager: &str,
     ) -> Result<(), String> {
-        let schema = self.kind.own_schema().map_err(|e| e.to_string())?;
-        for (what, object) in [("new", new), ("live", live)] {
-            typed::validate(schema, object, true).map_err(|why| {
-                format!("failed to convert {what} object ({}) to smd typed: {why}", about(object))
+        let schema = self.updater.request_schema().map_err(|e| e.to_string())?;
+        for (label, object) in [("new", new), ("live", live)] {
+            typed::validate(schema, object, true).map_err(|reason| {
+                format!(
+                    "failed to convert {label} object ({}) to smd typed: {reason}",
+                    describe(object)
+                )
             })?;
         }
-        let failed = |e| format!("failed to update ManagedFields ({}): {e}", about(new));
-        let set = self.kind.update(live, new, managed).map_err(failed)?;
+        let failed = |e| format!("failed to update ManagedFields ({}): {e}", describe(new));
+        let set = self.updater.update(live, new, managed).map_err(failed)?;
         let set = set.difference(&STRIPPED);
         check_depth(&set)?;
         if !set.is_empty() {
             let manager = self.manager(manager, false);
-            let before = managed.shares.remove(&manager).map(|share| share.set);
-            let share = Share {
+            let before = managed.managers.remove(&manager).map(|owned| owned.set);
+            let owned = OwnedFields {
                 set: Set::union(before.into_iter().chain([set])),
-                api_version: self.kind.api_version.into(),
+                api_version: self.updater.api_version.into(),
                 applied: false,
                 time: Some(self.now.into()),
             };
-            managed.shares.insert(manager, share);
+            managed.managers.insert(manager, owned);
         }
         cap::cap_updaters(managed);
         Ok(())
     }
 
-    fn manager(&self, name: &str, applies: bool) -> Manager {
+    fn manager(&self, name: &str, is_apply: bool) -> Manager {
         Manager {
             name: if name.is_empty() { "unknown".into() } else { name.into() },
-            applies,
-            api_version: if applies { String::new() } else { self.kind.api_version.into() },
+            is_apply,
+            api_version: if is_apply { String::new() } else { self.updater.api_version.into() },
             subresource: self.subresource.into(),
         }
     }
 
-    /// The live object with a configuration applied to it. What it makes of fields that have
-    /// defaults is the caller's to fill in.
+    /// Applies a configuration to the live object and returns the result. The caller is responsible
+    /// for defaulting.
     pub fn apply(
         &self,
         live: &Object,
@@ -156,81 +163,85 @@ impl FieldManager<'_> {
         force: bool,
     ) -> Result<Object, Error> {
         let entries = managed::entries(live).map_or(&[][..], Vec::as_slice);
-        let managed = Managed::decode(entries)
+        let managed = ManagedFields::decode(entries)
             .map_err(|e| Error::Internal(format!("failed to decode managed fields: {e}")))?;
         self.check_kind(config)?;
         let (mut object, managed) = match self.apply_once(live, config, &managed, manager, force) {
             Err(Error::Conflicts(conflicts)) if manager == KUBECTL => {
-                let allowed = self
-                    .own_schema()
-                    .ok()
-                    .and_then(|schema| last_applied::fields(schema, live, self.kind.api_version));
-                let left = match allowed {
+                let allowed = self.request_schema().ok().and_then(|schema| {
+                    last_applied::unchanged_fields(schema, live, self.updater.api_version)
+                });
+                let remaining = match allowed {
                     None => conflicts,
-                    Some(allowed) => last_applied::without(conflicts, &allowed),
+                    Some(allowed) => last_applied::filter_conflicts(conflicts, &allowed),
                 };
-                if !left.0.is_empty() {
-                    return Err(Error::Conflicts(left));
+                if !remaining.0.is_empty() {
+                    return Err(Error::Conflicts(remaining));
                 }
                 self.apply_once(live, config, &managed, manager, true)?
             }
-            done => done?,
+            result => result?,
         };
         if manager == KUBECTL {
-            last_applied::renew(&mut object, config);
+            last_applied::update_annotation(&mut object, config);
         }
         managed.encode_into(&mut object);
         Ok(object)
     }
 
-    fn own_schema(&self) -> Result<&Schema, Error> {
-        self.kind.own_schema().map_err(|e| Error::Internal(e.to_string()))
+    fn request_schema(&self) -> Result<&Schema, Error> {
+        self.updater.request_schema().map_err(|e| Error::Internal(e.to_string()))
     }
 
     fn apply_once(
         &self,
         live: &Object,
         config: &Object,
-        managed: &Managed,
+        managed: &ManagedFields,
         manager: &str,
         force: bool,
-    ) -> Result<(Object, Managed), Error> {
+    ) -> Result<(Object, ManagedFields), Error> {
         let mut managed = managed.clone();
-        if managed.shares.is_empty() {
-            self.note(&(self.empty)(), live, &mut managed, BEFORE_FIRST_APPLY).map_err(|e| {
-                Error::Internal(format!("failed to create manager for existing fields: {e}"))
-            })?;
+        if managed.managers.is_empty() {
+            self.record_update(&(self.empty)(), live, &mut managed, BEFORE_FIRST_APPLY).map_err(
+                |e| Error::Internal(format!("failed to create manager for existing fields: {e}")),
+            )?;
         }
         if config.at(&["metadata", "managedFields"]).is_some_and(Value::is_array) {
             return Err(Error::BadRequest("metadata.managedFields must be nil".into()));
         }
-        let schema = self.own_schema()?;
-        let unfit = |what: &str, object: &Object, why: typed::Invalid| {
-            let about = about(object);
-            Error::Internal(format!("failed to create typed {what} object ({about}): {why}"))
+        let schema = self.request_schema()?;
+        let invalid = |label: &str, object: &Object, reason: typed::ValidationErrors| {
+            let description = describe(object);
+            Error::Internal(format!(
+                "failed to create typed {label} object ({description}): {reason}"
+            ))
         };
-        typed::validate(schema, config, false).map_err(|why| unfit("patch", config, why))?;
-        typed::validate(schema, live, true).map_err(|why| unfit("live", live, why))?;
+        typed::validate(schema, config, false)
+            .map_err(|reason| invalid("patch", config, reason))?;
+        typed::validate(schema, live, true).map_err(|reason| invalid("live", live, reason))?;
 
         let manager = self.manager(manager, true);
-        let done = self.kind.apply(live, config, &mut managed, &manager, force);
-        let new = done.map_err(|error| match error {
+        let result = self.updater.apply(live, config, &mut managed, &manager, force);
+        let new = result.map_err(|error| match error {
             updater::Error::Conflicts(conflicts) => Error::Conflicts(conflicts),
             other => Error::Internal(other.to_string()),
         })?;
-        if let Some(share) = managed.shares.get_mut(&manager) {
-            check_depth(&share.set).map_err(Error::BadRequest)?;
-            share.set = std::mem::take(&mut share.set).difference(&STRIPPED);
+        if let Some(owned) = managed.managers.get_mut(&manager) {
+            check_depth(&owned.set).map_err(Error::BadRequest)?;
+            owned.set = std::mem::take(&mut owned.set).difference(&STRIPPED);
             if new.is_some() {
-                share.time = Some(self.now.into());
+                owned.time = Some(self.now.into());
             }
         }
-        managed.shares.retain(|of, share| *of != manager || !share.set.is_empty());
+        managed
+            .managers
+            .retain(|other_manager, owned| *other_manager != manager || !owned.set.is_empty());
         Ok((new.unwrap_or_else(|| live.clone()), managed))
     }
 
     fn check_kind(&self, config: &Object) -> Result<(), Error> {
-        if config.kind() == self.kind_name && config.api_version() == self.kind.api_version {
+        if config.kind() == self.kind_name && config.api_version() == self.updater.api_version {
             return Ok(());
         }
         Err(Error::BadRequest(format!("invalid object type: {}", gvk(config))))
@@ -238,16 +249,17 @@ impl FieldManager<'_> {
 }
 
 fn check_depth(set: &Set) -> Result<(), String> {
-    let why = || format!("fields nest deeper than {} levels", set::DEPTH_MAX);
-    if set.depth() > set::DEPTH_MAX { Err(why()) } else { Ok(()) }
+    let reason = || format!("fields nest deeper than {} levels", set::DEPTH_MAX);
+    if set.depth() > set::DEPTH_MAX { Err(reason()) } else { Ok(()) }
 }
 
-/// `namespace/name; group/version, Kind=X`.
-fn about(object: &Object) -> String {
+/// Formats an object as `namespace/name; group/version, Kind=X`.
+fn describe(object: &Object) -> String {
     format!("{}/{}; {}", object.namespace(), object.name(), gvk(object))
 }
 
-/// Go's `GroupVersionKind.String`; what is no group and version is shown as nothing.
+/// Formats the object's type like Go's `GroupVersionKind.String`. All parts are empty if the
+/// apiVersion is malformed.
 fn gvk(object: &Object) -> String {
     let mut parts = object.api_version().split('/');
     match (parts.next(), parts.next(), parts.next()) {

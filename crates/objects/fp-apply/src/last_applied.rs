@@ -1,5 +1,5 @@
-//! From `kubectl apply` on the client's side to that on the server's: what the annotation of the
-//! one says is no conflict for the other (`managedfields/internal/lastapplied*.go`).
+//! Supports migrating from client-side to server-side `kubectl apply`. Fields in the last-applied
+//! annotation do not cause conflicts (`managedfields/internal/lastapplied*.go`).
 
 use fp_object::meta::Meta;
 use fp_object::object_meta::ANNOTATIONS_MAX;
@@ -12,8 +12,9 @@ use crate::typed;
 
 const ANNOTATION: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// The fields that were applied last and are still as they were. `None`: nothing is known.
-pub fn fields(schema: &Schema, live: &Object, api_version: &str) -> Option<Set> {
+/// Returns the fields in the annotation whose live values are unchanged, or `None` if the
+/// annotation is missing or unusable.
+pub fn unchanged_fields(schema: &Schema, live: &Object, api_version: &str) -> Option<Set> {
     let text = live.annotation(ANNOTATION).filter(|text| !text.is_empty())?;
     let last = json::decode(text.as_bytes()).ok()?.object;
     if last.api_version() != api_version {
@@ -26,14 +27,14 @@ pub fn fields(schema: &Schema, live: &Object, api_version: &str) -> Option<Set> 
     Some([changes.modified, changes.added, changes.removed].iter().fold(applied, Set::difference))
 }
 
-/// The conflicts about other fields.
-pub fn without(conflicts: Conflicts, allowed: &Set) -> Conflicts {
+/// Removes the conflicts on `allowed` fields.
+pub fn filter_conflicts(conflicts: Conflicts, allowed: &Set) -> Conflicts {
     Conflicts(conflicts.0.into_iter().filter(|c| !allowed.has(&c.path)).collect())
 }
 
-/// Keeps an annotation that is there in step with what is applied now. One that would be too long
-/// goes.
-pub fn renew(object: &mut Object, config: &Object) {
+/// Updates an existing annotation to match `config`. Removes it instead if the annotations would
+/// become too large.
+pub fn update_annotation(object: &mut Object, config: &Object) {
     if object.annotation(ANNOTATION).is_none_or(str::is_empty) {
         return;
     }

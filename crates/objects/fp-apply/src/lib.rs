@@ -1,15 +1,15 @@
-//! Server-side apply: who manages which field of an object, what an apply changes, and what it may
-//! not change.
+//! Server-side apply: tracks which manager owns each field, merges applied configurations and
+//! detects conflicts.
 //!
-//! [`FieldManager`] is what a write calls: `update` notes what a create, update or patch has
-//! changed, `apply` merges an applied configuration. Below it: the [`updater`](updater::Updater),
-//! which knows sets of fields and versions, and the typed operations on values.
+//! [`FieldManager`] is the entry point. Its `update` method records the fields that a create,
+//! update or patch changed, and `apply` merges an applied configuration. It builds on the
+//! [`Updater`](updater::Updater), which handles field sets and API versions, and on schema-aware
+//! operations on values.
 //!
-//! Sources of every rule: `sigs.k8s.io/structured-merge-diff/v6`,
-//! `k8s.io/apimachinery/pkg/util/managedfields`.
-//! Invariant: recursion over values is as deep as a body may nest, over sets that are kept or read
-//! at most [`set::DEPTH_MAX`].
-//! Deliberately absent: who calls, stores, HTTP.
+//! All rules follow `sigs.k8s.io/structured-merge-diff/v6` and
+//! `k8s.io/apimachinery/pkg/util/managedfields`. Recursion over values is bounded by the nesting
+//! limit for request bodies, and recursion over stored or parsed sets by [`set::DEPTH_MAX`]. This
+//! crate does no I/O.
 
 mod cap;
 pub mod conflict;
@@ -26,7 +26,7 @@ pub mod value;
 pub use conflict::Conflicts;
 pub use element::Element;
 pub use field_manager::{Error, FieldManager};
-pub use managed::{Managed, Manager};
+pub use managed::{ManagedFields, Manager};
 pub use set::Set;
 pub use updater::{ConvertError, Converter};
 

@@ -1,4 +1,4 @@
-//! `metadata.managedFields`: who manages what, and when they last changed it.
+//! Decodes and encodes `metadata.managedFields`.
 
 use std::collections::BTreeMap;
 
@@ -8,38 +8,38 @@ use fp_object::{Object, Value, json};
 
 use crate::set::{self, Set};
 
-/// How many managers an object may have. Kubernetes knows no limit; it keeps ten that update.
+/// The maximum number of managers per object. Kubernetes only limits `Update` managers, to ten.
 pub const MANAGERS_MAX: usize = 1_000;
 
 const FIELDS_TYPE: &str = "FieldsV1";
 
-/// Who wrote, and how. One who applies is the same manager in every version.
+/// The identity of a manager. An `Apply` manager has the same identity in all API versions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Manager {
     pub name: String,
-    pub applies: bool,
-    /// Empty for one who applies.
+    pub is_apply: bool,
+    /// Empty for an `Apply` manager.
     pub api_version: String,
     pub subresource: String,
 }
 
-/// What a manager manages.
+/// The fields that one manager owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Share {
+pub struct OwnedFields {
     pub set: Set,
-    /// The version that the set is of.
+    /// The API version that the paths in `set` refer to.
     pub api_version: String,
     pub applied: bool,
-    /// RFC 3339.
+    /// The time of the last change, in RFC 3339 format.
     pub time: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Managed {
-    pub shares: BTreeMap<Manager, Share>,
+pub struct ManagedFields {
+    pub managers: BTreeMap<Manager, OwnedFields>,
 }
 
-/// Why a list is no managed fields: Kubernetes' words.
+/// An invalid `managedFields` list. The messages match Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("operation must be `Apply` or `Update`")]
@@ -57,7 +57,7 @@ pub enum Error {
 }
 
 impl Manager {
-    /// The JSON text that Kubernetes tells managers apart by, and sorts them by.
+    /// Returns the JSON string that Kubernetes uses to identify and sort managers.
     pub fn identity(&self) -> String {
         let mut out = String::from("{");
         for (key, value) in [
@@ -76,58 +76,58 @@ impl Manager {
     }
 
     fn operation(&self) -> &'static str {
-        if self.applies { "Apply" } else { "Update" }
+        if self.is_apply { "Apply" } else { "Update" }
     }
 }
 
-/// The list in an object's metadata: `None` when there is none, as with null.
+/// Returns an object's `managedFields` list, or `None` if it is missing or null.
 pub fn entries(object: &Object) -> Option<&Vec<Value>> {
     object.at(&["metadata", "managedFields"])?.as_array()
 }
 
-impl Managed {
+impl ManagedFields {
     pub fn decode(entries: &[Value]) -> Result<Self, Error> {
         if entries.len() > MANAGERS_MAX {
             return Err(Error::TooMany);
         }
-        let mut shares = BTreeMap::new();
+        let mut managers = BTreeMap::new();
         for (at, entry) in entries.iter().enumerate() {
-            let (manager, share) = decode(entry, at)?;
-            shares.insert(manager, share);
+            let (manager, owned) = decode(entry, at)?;
+            managers.insert(manager, owned);
         }
-        Ok(Self { shares })
+        Ok(Self { managers })
     }
 
-    /// Writes the list into an object; without managers there is none.
+    /// Writes `managedFields` to an object, or removes the field if there are no managers.
     pub fn encode_into(&self, object: &mut Object) {
-        if self.shares.is_empty() {
+        if self.managers.is_empty() {
             object.remove_at(&["metadata", "managedFields"]);
             return;
         }
-        let mut all: Vec<(&Manager, &Share, i64)> = Vec::with_capacity(self.shares.len());
-        for (manager, share) in &self.shares {
-            all.push((manager, share, seconds(share.time.as_deref())));
+        let mut all: Vec<(&Manager, &OwnedFields, i64)> = Vec::with_capacity(self.managers.len());
+        for (manager, owned) in &self.managers {
+            all.push((manager, owned, unix_seconds(owned.time.as_deref())));
         }
-        all.sort_by(|(a, share_a, at_a), (b, share_b, at_b)| {
-            (!share_a.applied, at_a, &a.name, &share_a.api_version, &a.subresource).cmp(&(
-                !share_b.applied,
-                at_b,
+        all.sort_by(|(a, owned_a, time_a), (b, owned_b, time_b)| {
+            (!owned_a.applied, time_a, &a.name, &owned_a.api_version, &a.subresource).cmp(&(
+                !owned_b.applied,
+                time_b,
                 &b.name,
-                &share_b.api_version,
+                &owned_b.api_version,
                 &b.subresource,
             ))
         });
-        let list = all.into_iter().map(|(manager, share, _)| encode(manager, share));
+        let list = all.into_iter().map(|(manager, owned, _)| encode(manager, owned));
         object.set_meta("managedFields", list.collect::<Vec<_>>());
     }
 }
 
-/// A time's seconds since 1970, by which managers are sorted.
-pub(crate) fn seconds(text: Option<&str>) -> i64 {
+/// Converts a timestamp to Unix seconds for sorting. A missing or invalid one becomes 0.
+pub(crate) fn unix_seconds(text: Option<&str>) -> i64 {
     text.and_then(time::parse).map_or(0, |at| at.unix_timestamp())
 }
 
-fn decode(entry: &Value, at: usize) -> Result<(Manager, Share), Error> {
+fn decode(entry: &Value, at: usize) -> Result<(Manager, OwnedFields), Error> {
     let text = |key: &str| entry.get(key).and_then(Value::as_str).unwrap_or("");
     let applied = match text("operation") {
         "Apply" => true,
@@ -146,22 +146,22 @@ fn decode(entry: &Value, at: usize) -> Result<(Manager, Share), Error> {
     let set = entry.get("fieldsV1").map(Set::from_value).transpose()?.unwrap_or_default();
     let manager = Manager {
         name: text("manager").into(),
-        applies: applied,
+        is_apply: applied,
         api_version: if applied { String::new() } else { api_version.into() },
         subresource: text("subresource").into(),
     };
     let time = entry.get("time").and_then(Value::as_str).map(str::to_owned);
-    Ok((manager, Share { set, api_version: api_version.into(), applied, time }))
+    Ok((manager, OwnedFields { set, api_version: api_version.into(), applied, time }))
 }
 
-fn encode(manager: &Manager, share: &Share) -> Value {
+fn encode(manager: &Manager, owned: &OwnedFields) -> Value {
     let mut out = Object::new();
-    let operation = if share.applied { "Apply" } else { "Update" };
+    let operation = if owned.applied { "Apply" } else { "Update" };
     for (key, text) in [
         ("manager", manager.name.as_str()),
         ("operation", operation),
-        ("apiVersion", &share.api_version),
-        ("time", share.time.as_deref().unwrap_or("")),
+        ("apiVersion", &owned.api_version),
+        ("time", owned.time.as_deref().unwrap_or("")),
         ("fieldsType", FIELDS_TYPE),
         ("subresource", &manager.subresource),
     ] {
@@ -169,7 +169,7 @@ fn encode(manager: &Manager, share: &Share) -> Value {
             out.insert(key.into(), text.into());
         }
     }
-    out.insert("fieldsV1".into(), share.set.to_value());
+    out.insert("fieldsV1".into(), owned.set.to_value());
     out.into()
 }
 
@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_come_back_sorted() {
+    fn encodes_entries_in_sorted_order() {
         let entry = |manager: &str, operation: &str, time: &str| {
             json!({"manager": manager, "operation": operation, "apiVersion": "v1", "time": time,
                 "fieldsType": "FieldsV1", "fieldsV1": {"f:data": {}}})
@@ -192,14 +192,14 @@ mod tests {
             entry("z", "Apply", "2026-01-02T00:00:00Z"),
         ];
         let mut object = Object::new();
-        Managed::decode(&list).unwrap().encode_into(&mut object);
+        ManagedFields::decode(&list).unwrap().encode_into(&mut object);
         let names: Vec<&Value> =
             entries(&object).unwrap().iter().map(|entry| &entry["manager"]).collect();
         assert_eq!(names, ["z", "a", "c", "b"]);
     }
 
     #[test]
-    fn what_is_wrong_is_said() {
+    fn rejects_invalid_entries() {
         for (entry, want) in [
             (json!({}), "operation must be `Apply` or `Update`"),
             (json!({"operation": "Apply"}), "apiVersion must not be empty"),
@@ -212,17 +212,17 @@ mod tests {
                 "invalid fieldsType \"V2\" in managed fields entry 0",
             ),
         ] {
-            assert_eq!(Managed::decode(&[entry]).unwrap_err().to_string(), want);
+            assert_eq!(ManagedFields::decode(&[entry]).unwrap_err().to_string(), want);
         }
         let many = vec![json!({}); MANAGERS_MAX + 1];
-        assert_eq!(Managed::decode(&many), Err(Error::TooMany));
+        assert_eq!(ManagedFields::decode(&many), Err(Error::TooMany));
     }
 
     #[test]
-    fn identity_is_kubernetes() {
+    fn identity_matches_kubernetes() {
         let manager = Manager {
             name: "a<".into(),
-            applies: false,
+            is_apply: false,
             api_version: "v1".into(),
             subresource: "status".into(),
         };

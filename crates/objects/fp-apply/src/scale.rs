@@ -1,69 +1,79 @@
-//! The scale subresource's managed fields: those of the number of replicas, seen as a Scale's
+//! Maps ownership of the replicas field between an object and its Scale subresource
 //! (`managedfields/scalehandler.go`).
 
 use std::collections::BTreeMap;
 
 use crate::element::Element;
-use crate::managed::{Managed, Share};
+use crate::managed::{ManagedFields, OwnedFields};
 use crate::set::Set;
 
-/// The version of a Scale.
+/// The API version of a Scale.
 pub const API_VERSION: &str = "autoscaling/v1";
 
-/// Where the number of replicas stands in the kind.
-pub struct Paths<'a> {
-    /// The apiVersion that was asked for.
+/// The path of the replicas field in each version of a kind.
+pub struct ReplicasPaths<'a> {
+    /// The apiVersion of the request.
     pub api_version: &'a str,
-    /// By apiVersion; `None` where the version has no scale. Versions that are not in it are gone.
+    /// The path for each apiVersion, or `None` if the version has no scale subresource. Unlisted
+    /// versions no longer exist.
     pub replicas: &'a BTreeMap<String, Option<Vec<Element>>>,
 }
 
-fn in_scale() -> Set {
+fn scale_replicas_set() -> Set {
     Set::field(&["spec", "replicas"])
 }
 
-impl Paths<'_> {
-    fn of(&self, version: &str) -> Option<&[Element]> {
+impl ReplicasPaths<'_> {
+    fn path_for(&self, version: &str) -> Option<&[Element]> {
         self.replicas.get(version)?.as_deref()
     }
 
-    /// What of an object's managed fields a Scale shows.
-    pub fn to_scale(&self, parent: &Managed) -> Managed {
-        let shares = parent.shares.iter().filter_map(|(manager, share)| {
-            let path = self.of(&share.api_version)?;
-            let seen = Share { set: in_scale(), api_version: API_VERSION.into(), ..share.clone() };
-            share.set.has(path).then(|| (manager.clone(), seen))
+    /// Returns the Scale's managed fields, which list the managers that own the parent's replicas
+    /// field.
+    pub fn to_scale(&self, parent: &ManagedFields) -> ManagedFields {
+        let managers = parent.managers.iter().filter_map(|(manager, owned)| {
+            let path = self.path_for(&owned.api_version)?;
+            let mapped = OwnedFields {
+                set: scale_replicas_set(),
+                api_version: API_VERSION.into(),
+                ..owned.clone()
+            };
+            owned.set.has(path).then(|| (manager.clone(), mapped))
         });
-        Managed { shares: shares.collect() }
+        ManagedFields { managers: managers.collect() }
     }
 
-    /// The object's managed fields after its Scale has been written.
-    pub fn to_parent(&self, parent: &Managed, mut scale: Managed) -> Managed {
-        let mut out = Managed::default();
-        for (manager, share) in &parent.shares {
-            if !self.replicas.contains_key(&share.api_version) {
+    /// Returns the parent's managed fields after a write to its Scale.
+    pub fn to_parent(&self, parent: &ManagedFields, mut scale: ManagedFields) -> ManagedFields {
+        let mut out = ManagedFields::default();
+        for (manager, owned) in &parent.managers {
+            if !self.replicas.contains_key(&owned.api_version) {
                 continue;
             }
-            let mut share = share.clone();
-            if let Some(path) = self.of(&share.api_version).filter(|path| share.set.has(path))
-                && scale.shares.remove(manager).is_none()
+            let mut owned = owned.clone();
+            if let Some(path) = self.path_for(&owned.api_version).filter(|path| owned.set.has(path))
+                && scale.managers.remove(manager).is_none()
             {
-                share.set = share.set.difference(&Set::of([path]));
-                if share.set.is_empty() {
+                owned.set = owned.set.difference(&Set::from_paths([path]));
+                if owned.set.is_empty() {
                     continue;
                 }
             }
-            out.shares.insert(manager.clone(), share);
+            out.managers.insert(manager.clone(), owned);
         }
-        let Some(path) = self.of(self.api_version) else { return out };
+        let Some(path) = self.path_for(self.api_version) else { return out };
         let replicas = [Element::field("spec"), Element::field("replicas")];
-        for (manager, share) in scale.shares {
-            if share.set.has(&replicas) {
-                let time = parent.shares.get(&manager).and_then(|share| share.time.clone());
+        for (manager, owned) in scale.managers {
+            if owned.set.has(&replicas) {
+                let time = parent.managers.get(&manager).and_then(|owned| owned.time.clone());
                 let api_version = self.api_version.into();
-                let share =
-                    Share { set: Set::of([path]), api_version, applied: share.applied, time };
-                out.shares.insert(manager, share);
+                let owned = OwnedFields {
+                    set: Set::from_paths([path]),
+                    api_version,
+                    applied: owned.applied,
+                    time,
+                };
+                out.managers.insert(manager, owned);
             }
         }
         out

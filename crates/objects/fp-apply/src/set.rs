@@ -1,6 +1,7 @@
-//! Sets of field paths: a tree in which a path's last element is a member of the node above it.
+//! Sets of field paths, stored as a trie. Each node holds the paths that end there (`members`) and
+//! the subtrees for longer paths (`children`).
 //!
-//! Invariant: members and children are sorted by element and hold each once.
+//! Invariant: `members` and `children` are sorted by element and contain no duplicates.
 
 mod fields_v1;
 
@@ -8,8 +9,8 @@ use crate::element::Element;
 
 pub use fields_v1::Error;
 
-/// How deep a set may be. An object may nest deeper; its managed fields stand within it, and would
-/// make it deeper than any object may be.
+/// The maximum depth of a set. It is lower than the limit for objects, because managed fields are
+/// nested inside the object and must not push it over that limit.
 pub const DEPTH_MAX: usize = 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,41 +19,41 @@ pub struct Set {
     pub(crate) children: Vec<(Element, Set)>,
 }
 
-fn find<T>(list: &[T], element: &Element, of: impl Fn(&T) -> &Element) -> Result<usize, usize> {
-    list.binary_search_by(|item| of(item).cmp(element))
+fn find<T>(list: &[T], element: &Element, key: impl Fn(&T) -> &Element) -> Result<usize, usize> {
+    list.binary_search_by(|item| key(item).cmp(element))
 }
 
 impl Set {
-    /// The set of these paths.
-    pub fn of<'a>(paths: impl IntoIterator<Item = &'a [Element]>) -> Self {
+    /// Builds a set from paths.
+    pub fn from_paths<'a>(paths: impl IntoIterator<Item = &'a [Element]>) -> Self {
         let mut set = Self::default();
         paths.into_iter().for_each(|path| set.insert(path));
         set
     }
 
-    /// The set of one path of fields.
+    /// Builds a set with a single path of field names.
     pub fn field(names: &[&str]) -> Self {
         let path: Vec<Element> = names.iter().map(|name| Element::field(name)).collect();
-        Self::of([path.as_slice()])
+        Self::from_paths([path.as_slice()])
     }
 
-    /// Adds a path; the empty path is in every set.
+    /// Adds a path. The empty path is ignored.
     pub fn insert(&mut self, path: &[Element]) {
         let Some((first, rest)) = path.split_first() else { return };
         if rest.is_empty() {
-            if let Err(at) = find(&self.members, first, |m| m) {
-                self.members.insert(at, first.clone());
+            if let Err(index) = find(&self.members, first, |m| m) {
+                self.members.insert(index, first.clone());
             }
             return;
         }
-        let at = match find(&self.children, first, |(e, _)| e) {
-            Ok(at) => at,
-            Err(at) => {
-                self.children.insert(at, (first.clone(), Self::default()));
-                at
+        let index = match find(&self.children, first, |(e, _)| e) {
+            Ok(index) => index,
+            Err(index) => {
+                self.children.insert(index, (first.clone(), Self::default()));
+                index
             }
         };
-        self.children[at].1.insert(rest);
+        self.children[index].1.insert(rest);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -63,10 +64,10 @@ impl Set {
         find(&self.members, element, |m| m).is_ok()
     }
 
-    /// What is in the set under an element.
+    /// Returns the subtree under `element`.
     pub fn child(&self, element: &Element) -> Option<&Self> {
-        let at = find(&self.children, element, |(e, _)| e).ok()?;
-        Some(&self.children[at].1)
+        let index = find(&self.children, element, |(e, _)| e).ok()?;
+        Some(&self.children[index].1)
     }
 
     pub fn has(&self, path: &[Element]) -> bool {
@@ -77,18 +78,18 @@ impl Set {
         }
     }
 
-    /// The length of the longest path.
+    /// Returns the length of the longest path.
     pub fn depth(&self) -> usize {
-        let below = self.children.iter().map(|(_, set)| set.depth()).max().unwrap_or(0);
-        if below > 0 { below + 1 } else { usize::from(!self.members.is_empty()) }
+        let nested = self.children.iter().map(|(_, set)| set.depth()).max().unwrap_or(0);
+        if nested > 0 { nested + 1 } else { usize::from(!self.members.is_empty()) }
     }
 
     /// Calls `f` with every path.
-    pub fn each(&self, f: &mut dyn FnMut(&[Element])) {
-        self.each_under(&mut Vec::new(), f);
+    pub fn for_each_path(&self, f: &mut dyn FnMut(&[Element])) {
+        self.for_each_with_prefix(&mut Vec::new(), f);
     }
 
-    fn each_under(&self, prefix: &mut Vec<Element>, f: &mut dyn FnMut(&[Element])) {
+    fn for_each_with_prefix(&self, prefix: &mut Vec<Element>, f: &mut dyn FnMut(&[Element])) {
         for member in &self.members {
             prefix.push(member.clone());
             f(prefix);
@@ -96,12 +97,12 @@ impl Set {
         }
         for (element, set) in &self.children {
             prefix.push(element.clone());
-            set.each_under(prefix, f);
+            set.for_each_with_prefix(prefix, f);
             prefix.pop();
         }
     }
 
-    /// Whether every path is in `other` too.
+    /// Returns whether every path is also in `other`.
     pub fn is_subset(&self, other: &Self) -> bool {
         self.members.iter().all(|member| other.has_member(member))
             && self.children.iter().all(|(element, set)| {
@@ -109,7 +110,8 @@ impl Set {
             })
     }
 
-    /// All paths of all sets. Costs what sorting them costs, however many sets there are.
+    /// Returns the union of all sets. This takes O(n log n) in the number of paths, regardless of
+    /// the number of sets.
     pub fn union(sets: impl IntoIterator<Item = Self>) -> Self {
         let mut sets = sets.into_iter().filter(|set| !set.is_empty());
         let mut out = sets.next().unwrap_or_default();
@@ -136,13 +138,13 @@ impl Set {
         out
     }
 
-    /// The paths that both have.
+    /// Returns the paths that are in both sets.
     pub fn intersection(&self, other: &Self) -> Self {
         let members = self.members.iter().filter(|m| other.has_member(m)).cloned().collect();
         let mut children = Vec::new();
         for (element, set) in &self.children {
-            if let Some(theirs) = other.child(element) {
-                let both = set.intersection(theirs);
+            if let Some(other_child) = other.child(element) {
+                let both = set.intersection(other_child);
                 if !both.is_empty() {
                     children.push((element.clone(), both));
                 }
@@ -151,7 +153,7 @@ impl Set {
         Self { members, children }
     }
 
-    /// Removes the paths of `other`, and with `recursive` what lies under them too.
+    /// Removes the paths in `other`. If `recursive` is set, also removes their descendants.
     fn remove(&mut self, other: &Self, recursive: bool) {
         if other.members.is_empty() && other.children.is_empty() {
             return;
@@ -163,8 +165,8 @@ impl Set {
             }
             match other.child(element) {
                 None => true,
-                Some(theirs) => {
-                    set.remove(theirs, recursive);
+                Some(other_child) => {
+                    set.remove(other_child, recursive);
                     !set.is_empty()
                 }
             }

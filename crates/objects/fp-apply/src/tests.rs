@@ -1,4 +1,4 @@
-//! Small histories as text. The oracle has the many.
+//! Short scripted sequences of writes. `tests/oracle.rs` covers many more, randomly generated ones.
 
 mod hostile;
 
@@ -8,8 +8,8 @@ use fp_object::{Object, Value, yaml};
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use crate::updater::Kind;
-use crate::{ConvertError, FieldManager, Managed, Set, element, managed};
+use crate::updater::Updater;
+use crate::{ConvertError, FieldManager, ManagedFields, Set, element, managed};
 
 const VERSION: &str = "example.dev/v1";
 
@@ -38,25 +38,25 @@ fn object(text: &str) -> Object {
     object
 }
 
-/// A field manager that has one version and resets nothing.
+/// Returns a field manager with a single version and no reset fields.
 fn field_manager<'a>(
     kind_name: &'a str,
     schema: &'a dyn Fn(&str) -> Option<&'a Schema>,
     empty: &'a dyn Fn() -> Object,
     now: &'a str,
 ) -> FieldManager<'a> {
-    let kind = Kind {
+    let updater = Updater {
         api_version: VERSION,
         schema,
         convert: &|_, to| Err(ConvertError(to.into())),
         reset: &[],
     };
-    FieldManager { kind, kind_name, subresource: "", empty, now }
+    FieldManager { updater, kind_name, subresource: "", empty, now }
 }
 
-/// Replays lines such as `a applies {spec: {x: 1}}` (or `forces`, `updates`, `updates status`).
-/// Prints what each makes: a refusal, or the object's content and who manages what since which
-/// line.
+/// Replays lines such as `a applies {spec: {x: 1}}` (or `forces`, `updates`, `updates status`). For
+/// each line, prints either the error or the object and its managers. Each manager is shown with
+/// the number of the line that last changed it.
 fn check(history: &str, want: Expect) {
     let schema = schema();
     let empty = object("{}");
@@ -73,7 +73,7 @@ fn check(history: &str, want: Expect) {
         let fields: &[&str] = if sub.is_empty() { &["status"] } else { &["metadata", "spec"] };
         let reset = Set::union(fields.iter().map(|field| Set::field(&[*field])));
         let field_manager = FieldManager {
-            kind: Kind {
+            updater: Updater {
                 api_version: VERSION,
                 schema: &|version| (version == VERSION).then_some(&schema),
                 convert: &|_, to| Err(ConvertError(format!("no {to}"))),
@@ -117,7 +117,7 @@ fn show(step: usize, object: &Object) -> String {
         let minute = text("time").get(14..16).unwrap_or("-");
         let set = Set::from_value(&entry["fieldsV1"]).unwrap();
         let mut paths = Vec::new();
-        set.each(&mut |path| paths.push(element::Path(path).to_string()));
+        set.for_each_path(&mut |path| paths.push(element::Path(path).to_string()));
         out.push_str(&format!(
             "   {} {} {}{minute}: {}\n",
             text("manager"),
@@ -154,7 +154,7 @@ fn second_manager_conflicts() {
 }
 
 #[test]
-fn updates_take_and_applies_take_back() {
+fn update_and_forced_apply_take_ownership() {
     check(
         "a applies {spec: {x: 1}}
          u updates {spec: {x: 2}}
@@ -178,7 +178,7 @@ fn updates_take_and_applies_take_back() {
 }
 
 #[test]
-fn what_is_no_longer_applied_goes_unless_another_has_it() {
+fn prunes_omitted_fields_unless_co_owned() {
     check(
         "a applies {spec: {x: 1, w: p, tags: [k, l], parts: [{name: g, image: i}, {name: m}]}}
          b applies {spec: {w: p, tags: [l], parts: [{name: g}]}}
@@ -201,7 +201,7 @@ fn what_is_no_longer_applied_goes_unless_another_has_it() {
 }
 
 #[test]
-fn parts_have_managers_of_their_own() {
+fn subresources_have_separate_managers() {
     check(
         "a updates {spec: {x: 1}, status: {phase: p}}
          a updates status {spec: {x: 2}, status: {phase: q}}",
@@ -216,7 +216,7 @@ fn parts_have_managers_of_their_own() {
 }
 
 #[test]
-fn managed_fields_that_are_sent() {
+fn handles_managed_fields_in_request() {
     check(
         "a updates {spec: {x: 1}}
          a updates {metadata: {managedFields: []}, spec: {x: 1}}
@@ -237,7 +237,7 @@ fn managed_fields_that_are_sent() {
 }
 
 #[test]
-fn configurations_that_do_not_fit() {
+fn rejects_configurations_that_violate_schema() {
     check(
         "a applies {spec: {x: s}}
          a applies {spec: {z: 1}}
@@ -257,7 +257,7 @@ fn configurations_that_do_not_fit() {
 }
 
 #[test]
-fn from_the_clients_side_to_the_servers() {
+fn migrates_from_client_side_apply() {
     let last =
         r#"{"apiVersion":"example.dev/v1","kind":"Thing","metadata":{"name":"t"},"spec":{"x":1}}"#;
     let annotated = format!(
@@ -280,7 +280,7 @@ fn from_the_clients_side_to_the_servers() {
 }
 
 #[test]
-fn eleven_that_update_are_ten() {
+fn caps_update_managers_at_ten() {
     let schema = schema();
     let empty = object("{}");
     let mut live = empty.clone();
@@ -297,8 +297,8 @@ fn eleven_that_update_are_ten() {
         new.set_meta("uid", "u");
         live = new;
     }
-    let managed = Managed::decode(managed::entries(&live).unwrap()).unwrap();
-    let names: Vec<&str> = managed.shares.keys().map(|m| m.name.as_str()).collect();
+    let managed = ManagedFields::decode(managed::entries(&live).unwrap()).unwrap();
+    let names: Vec<&str> = managed.managers.keys().map(|m| m.name.as_str()).collect();
     assert_eq!(names.len(), 10);
     assert!(names.contains(&"ancient-changes") && !names.contains(&"m01"), "{names:?}");
 }

@@ -1,12 +1,12 @@
-//! Values by their merge types: check, name their fields, compare, merge, take away
-//! (`structured-merge-diff/typed`).
+//! Schema-aware operations on objects: validating, listing fields, comparing, merging and removing
+//! fields (`structured-merge-diff/typed`).
 //!
-//! The functions take whole objects; what `merge`, `remove` and `compare` are given has been
+//! All functions take whole objects. The inputs to `merge`, `remove` and `compare` must already be
 //! validated.
 
 mod compare;
+mod errors;
 mod field_set;
-mod invalid;
 mod merge;
 mod reconcile;
 mod remove;
@@ -18,36 +18,37 @@ use fp_schema::merge::{List, ListKind, Map, Node, Scalar, Schema};
 use crate::element::Element;
 
 pub use compare::{Comparison, compare};
+pub use errors::ValidationErrors;
 pub use field_set::field_set;
-pub use invalid::Invalid;
 pub use merge::merge;
-pub use reconcile::{ensure_named, reconcile};
+pub use reconcile::{reconcile, with_named_parents};
 pub use remove::remove;
 pub use validate::validate;
 
-/// What is left of a type's forms once a value has spoken.
+/// The representations that a type allows: scalar, list or map. structured-merge-diff calls this an
+/// atom.
 #[derive(Clone, Copy)]
-struct Forms<'a> {
+struct Atom<'a> {
     scalar: Option<Scalar>,
     list: Option<&'a List>,
     map: Option<&'a Map>,
 }
 
-enum Form<'a> {
+enum AtomKind<'a> {
     Scalar(Scalar),
     List(&'a List),
     Map(&'a Map),
     None,
 }
 
-impl<'a> Forms<'a> {
-    fn of(node: &'a Node) -> Self {
+impl<'a> Atom<'a> {
+    fn from_node(node: &'a Node) -> Self {
         Self { scalar: node.scalar, list: node.list.as_ref(), map: node.map.as_ref() }
     }
 
-    /// Only the form that the value has, when the type has it.
+    /// Narrows the type to the representation that `value` has, if the type allows it.
     fn deduce(node: &'a Node, value: Option<&Value>) -> Self {
-        let all = Self::of(node);
+        let all = Self::from_node(node);
         let none = Self { scalar: None, list: None, map: None };
         match value {
             Some(Value::Bool(_) | Value::Number(_) | Value::String(_)) if all.scalar.is_some() => {
@@ -59,28 +60,28 @@ impl<'a> Forms<'a> {
         }
     }
 
-    fn same(self, other: Self) -> bool {
+    fn has_same_kinds(self, other: Self) -> bool {
         self.scalar.is_some() == other.scalar.is_some()
             && self.list.is_some() == other.list.is_some()
             && self.map.is_some() == other.map.is_some()
     }
 
-    fn form(self) -> Form<'a> {
+    fn kind(self) -> AtomKind<'a> {
         match self {
-            Self { map: Some(map), .. } => Form::Map(map),
-            Self { scalar: Some(scalar), .. } => Form::Scalar(scalar),
-            Self { list: Some(list), .. } => Form::List(list),
-            _ => Form::None,
+            Self { map: Some(map), .. } => AtomKind::Map(map),
+            Self { scalar: Some(scalar), .. } => AtomKind::Scalar(scalar),
+            Self { list: Some(list), .. } => AtomKind::List(list),
+            _ => AtomKind::None,
         }
     }
 }
 
-/// The map type of whole objects.
+/// Returns the map type of the top-level object.
 fn root(schema: &Schema) -> Option<&Map> {
     schema.node(schema.root()).map.as_ref()
 }
 
-/// How an item of a list that merges is told apart.
+/// Returns the path element that identifies an item of an associative list.
 fn item_element(schema: &Schema, list: &List, item: &Value) -> Result<Element, String> {
     match &list.kind {
         ListKind::Atomic => Err("invalid indexing of non-associative list".into()),
@@ -108,27 +109,27 @@ fn keyed_element(
     keys: &[Box<str>],
     item: &Object,
 ) -> Result<Element, String> {
-    let mut found = Vec::with_capacity(keys.len());
+    let mut key_fields = Vec::with_capacity(keys.len());
     for key in keys {
         if let Some(value) = item.get(&**key) {
-            found.push((key.clone(), value.clone()));
+            key_fields.push((key.clone(), value.clone()));
             continue;
         }
         let Some(map) = &schema.node(list.item).map else {
-            let why = "associative list may not have non-map types";
-            return Err(format!("couldn't find default value for {key}: {why}"));
+            let reason = "associative list may not have non-map types";
+            return Err(format!("couldn't find default value for {key}: {reason}"));
         };
         if let Some(default) = map.field(key).and_then(|field| field.default.as_ref()) {
-            found.push((key.clone(), default.clone()));
+            key_fields.push((key.clone(), default.clone()));
         }
     }
-    if found.is_empty() && !keys.is_empty() {
+    if key_fields.is_empty() && !keys.is_empty() {
         let keys: Vec<String> = keys.iter().map(|key| fp_go::quote(key)).collect();
         return Err(format!(
             "associative list with keys has an element that omits all key fields [{}] (and doesn't have default values for any key fields)",
             keys.join(" ")
         ));
     }
-    found.sort_by(|(a, _), (b, _)| a.cmp(b));
-    Ok(Element::Key(found.into()))
+    key_fields.sort_by(|(a, _), (b, _)| a.cmp(b));
+    Ok(Element::Key(key_fields.into()))
 }

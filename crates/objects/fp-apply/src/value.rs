@@ -1,5 +1,5 @@
-//! Values as structured-merge-diff compares and prints them. An integer and a float are equal when
-//! the integer, as a float, is.
+//! Compares and formats values like structured-merge-diff. An integer is converted to a float when
+//! it is compared with one.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Write};
@@ -7,7 +7,8 @@ use std::fmt::{self, Write};
 use fp_object::{Object, Value};
 use serde_json::Number;
 
-/// Floats, then integers among them, strings, booleans, lists, maps, null.
+/// Orders two values. Different types sort as numbers, strings, booleans, lists, maps and then
+/// null.
 pub fn compare(a: &Value, b: &Value) -> Ordering {
     match (a, b) {
         (Value::Number(a), Value::Number(b)) => compare_numbers(a, b),
@@ -47,8 +48,7 @@ fn compare_numbers(a: &Number, b: &Number) -> Ordering {
     }
 }
 
-/// Members in the order of their keys; at the first key that only one map has, that map is the
-/// greater one, unless the other has ended.
+/// Compares two maps lexicographically, as sorted lists of key-value pairs.
 fn compare_maps(a: &Object, b: &Object) -> Ordering {
     for ((key_a, a), (key_b, b)) in a.iter().zip(b) {
         match key_a.cmp(key_b) {
@@ -79,42 +79,42 @@ pub fn equal_maps(a: &Object, b: &Object) -> bool {
     a.len() == b.len() && members.into_iter().all(|((j, a), (k, b))| j == k && equal(a, b))
 }
 
-/// How paths and messages show a value (`value.ToString`).
-pub struct Shown<'a>(pub &'a Value);
+/// Formats a value for paths and error messages (`value.ToString`).
+pub struct DisplayValue<'a>(pub &'a Value);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Value::Null => f.write_str("null"),
             Value::Bool(b) => write!(f, "{b}"),
-            Value::Number(n) => f.write_str(&number(n)),
+            Value::Number(n) => f.write_str(&format_number(n)),
             Value::String(text) => f.write_str(&fp_go::quote(text)),
             Value::Array(items) => {
                 f.write_char('[')?;
                 for (i, item) in items.iter().enumerate() {
                     let comma = if i > 0 { "," } else { "" };
-                    write!(f, "{comma}{}", Shown(item))?;
+                    write!(f, "{comma}{}", DisplayValue(item))?;
                 }
                 f.write_char(']')
             }
             Value::Object(map) => {
-                map.iter().try_for_each(|(key, value)| write!(f, "{key}={}", Shown(value)))
+                map.iter().try_for_each(|(key, value)| write!(f, "{key}={}", DisplayValue(value)))
             }
         }
     }
 }
 
-fn number(n: &Number) -> String {
+fn format_number(n: &Number) -> String {
     match (n.as_i64(), n.as_f64()) {
         (None, Some(float)) => fp_go::display_float(float),
         _ => n.to_string(),
     }
 }
 
-/// Go's `%v` of a decoded value.
-pub struct Plain<'a>(pub &'a Value);
+/// Formats a value like Go's `%v`.
+pub struct GoValue<'a>(pub &'a Value);
 
-impl fmt::Display for Plain<'_> {
+impl fmt::Display for GoValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Value::Null => f.write_str("<nil>"),
@@ -123,7 +123,7 @@ impl fmt::Display for Plain<'_> {
                 f.write_char('[')?;
                 for (i, item) in items.iter().enumerate() {
                     let space = if i > 0 { " " } else { "" };
-                    write!(f, "{space}{}", Plain(item))?;
+                    write!(f, "{space}{}", GoValue(item))?;
                 }
                 f.write_char(']')
             }
@@ -131,19 +131,19 @@ impl fmt::Display for Plain<'_> {
                 f.write_str("map[")?;
                 for (i, (key, value)) in map.iter().enumerate() {
                     let space = if i > 0 { " " } else { "" };
-                    write!(f, "{space}{key}:{}", Plain(value))?;
+                    write!(f, "{space}{key}:{}", GoValue(value))?;
                 }
                 f.write_char(']')
             }
-            other => Shown(other).fmt(f),
+            other => DisplayValue(other).fmt(f),
         }
     }
 }
 
-/// Go's `%#v` of a decoded value.
-pub struct Syntax<'a>(pub &'a Value);
+/// Formats a value like Go's `%#v`.
+pub struct GoSyntax<'a>(pub &'a Value);
 
-impl fmt::Display for Syntax<'_> {
+impl fmt::Display for GoSyntax<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Value::Null => f.write_str("interface {}(nil)"),
@@ -151,7 +151,7 @@ impl fmt::Display for Syntax<'_> {
                 f.write_str("[]interface {}{")?;
                 for (i, item) in items.iter().enumerate() {
                     let comma = if i > 0 { ", " } else { "" };
-                    write!(f, "{comma}{}", Syntax(item))?;
+                    write!(f, "{comma}{}", GoSyntax(item))?;
                 }
                 f.write_char('}')
             }
@@ -159,11 +159,11 @@ impl fmt::Display for Syntax<'_> {
                 f.write_str("map[string]interface {}{")?;
                 for (i, (key, value)) in map.iter().enumerate() {
                     let comma = if i > 0 { ", " } else { "" };
-                    write!(f, "{comma}{}:{}", fp_go::quote(key), Syntax(value))?;
+                    write!(f, "{comma}{}:{}", fp_go::quote(key), GoSyntax(value))?;
                 }
                 f.write_char('}')
             }
-            other => Shown(other).fmt(f),
+            other => DisplayValue(other).fmt(f),
         }
     }
 }
@@ -204,13 +204,13 @@ mod tests {
     }
 
     #[test]
-    fn prints_as_go() {
+    fn formatting_matches_go() {
         let value = json!({"a": [1, 2.5, null], "b": {"c": "x y"}, "d": true, "e": 1000000.0});
-        assert_eq!(Plain(&value).to_string(), "map[a:[1 2.5 <nil>] b:map[c:x y] d:true e:1e+06]");
+        assert_eq!(GoValue(&value).to_string(), "map[a:[1 2.5 <nil>] b:map[c:x y] d:true e:1e+06]");
         assert_eq!(
-            Syntax(&value).to_string(),
+            GoSyntax(&value).to_string(),
             r#"map[string]interface {}{"a":[]interface {}{1, 2.5, interface {}(nil)}, "b":map[string]interface {}{"c":"x y"}, "d":true, "e":1e+06}"#
         );
-        assert_eq!(Shown(&json!(["a", 1, null])).to_string(), r#"["a",1,null]"#);
+        assert_eq!(DisplayValue(&json!(["a", 1, null])).to_string(), r#"["a",1,null]"#);
     }
 }

@@ -1,6 +1,8 @@
-//! Random histories of several managers, step by step as the field manager of k8s.io/apimachinery
-//! has it (`tests/tools/applyoracle`): asked when `$TOOLS/applyoracle` is there, recorded
-//! otherwise. `APPLY_HISTORIES` says how many, `APPLY_SEED` which.
+//! Replays random sequences of writes by several managers, and compares each step with the field
+//! manager in k8s.io/apimachinery (`tests/tools/applyoracle`).
+//!
+//! The test runs `$TOOLS/applyoracle` if it exists, and uses recorded results otherwise.
+//! `APPLY_HISTORIES` sets the number of sequences and `APPLY_SEED` the random seed.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -8,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use fp_apply::updater::Kind;
+use fp_apply::updater::Updater;
 use fp_apply::{ConvertError, FieldManager, Set};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, json};
@@ -21,17 +23,17 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
 
-/// A kind of the oracle's: its apiVersions and their schemas.
-struct Known {
+/// A kind that the oracle uses, with the schema of each apiVersion.
+struct TestKind {
     name: String,
     versions: BTreeMap<String, Schema>,
 }
 
-fn kinds() -> BTreeMap<String, Known> {
+fn kinds() -> BTreeMap<String, TestKind> {
     let text = std::fs::read(root().join("tests/tools/applyoracle/schemas.json")).unwrap();
     let file: Object = serde_json::from_slice(&text).unwrap();
     let component = |name: &str| fp_builtin::openapi::component(name);
-    let known = |kind: &Value| {
+    let parse_kind = |kind: &Value| {
         let group = kind["group"].as_str().unwrap();
         let prefix = if group.is_empty() { String::new() } else { format!("{group}/") };
         let mut versions = BTreeMap::new();
@@ -45,12 +47,12 @@ fn kinds() -> BTreeMap<String, Known> {
             };
             versions.insert(format!("{prefix}{version}"), schema);
         }
-        Known { name: kind["kind"].as_str().unwrap().into(), versions }
+        TestKind { name: kind["kind"].as_str().unwrap().into(), versions }
     };
-    file.iter().map(|(name, kind)| (name.clone(), known(kind))).collect()
+    file.iter().map(|(name, kind)| (name.clone(), parse_kind(kind))).collect()
 }
 
-/// As the oracle converts: `spec.count` of v1 is `spec.amount` of v2.
+/// Converts like the oracle: `spec.count` in v1 is `spec.amount` in v2.
 fn convert(object: &Object, to: &str) -> Result<Object, ConvertError> {
     let mut out = object.clone();
     let names = match (object.api_version(), to) {
@@ -68,7 +70,7 @@ fn convert(object: &Object, to: &str) -> Result<Object, ConvertError> {
     Ok(out)
 }
 
-fn replay(known: &Known, step: &Value) -> (Result<Object, String>, Duration) {
+fn replay(test_kind: &TestKind, step: &Value) -> (Result<Object, String>, Duration) {
     let text = |key: &str| step[key].as_str().unwrap_or("");
     let object = |key: &str| step[key].as_object().unwrap().clone();
     let (live, mut new) = (object("live"), object("object"));
@@ -78,39 +80,41 @@ fn replay(known: &Known, step: &Value) -> (Result<Object, String>, Duration) {
         _ => Set::union([Set::field(&["metadata"]), Set::field(&["spec"])]),
     };
     let reset: Vec<(String, Set)> =
-        known.versions.keys().map(|version| (version.clone(), reset.clone())).collect();
-    let empty = json!({"apiVersion": api_version, "kind": known.name});
+        test_kind.versions.keys().map(|version| (version.clone(), reset.clone())).collect();
+    let empty = json!({"apiVersion": api_version, "kind": test_kind.name});
     let manager = FieldManager {
-        kind: Kind {
+        updater: Updater {
             api_version: &api_version,
-            schema: &|version| known.versions.get(version),
+            schema: &|version| test_kind.versions.get(version),
             convert: &convert,
             reset: &reset,
         },
-        kind_name: &known.name,
+        kind_name: &test_kind.name,
         subresource: text("sub"),
         empty: &|| empty.as_object().unwrap().clone(),
         now: text("now"),
     };
-    let began = Instant::now();
+    let start = Instant::now();
     let result = if step["apply"] == true {
-        let done = manager.apply(&live, &new, text("manager"), step["force"] == true);
-        done.map_err(|e| e.to_string())
+        let applied = manager.apply(&live, &new, text("manager"), step["force"] == true);
+        applied.map_err(|e| e.to_string())
     } else {
         manager.update(&live, &mut new, text("manager"));
         Ok(new)
     };
-    (result, began.elapsed())
+    (result, start.elapsed())
 }
 
-/// Go visits maps in no order: of several complaints the first words are compared.
+/// Compares error messages. Go iterates over maps in random order, so messages that depend on that
+/// order are treated as equal.
 fn same_error(got: &str, want: &str) -> bool {
-    let several = |text: &str| text.contains("errors:") || text.contains("not declared in schema");
-    got == want || several(got) && several(want)
+    let is_order_dependent =
+        |text: &str| text.contains("errors:") || text.contains("not declared in schema");
+    got == want || is_order_dependent(got) && is_order_dependent(want)
 }
 
 #[test]
-fn every_step_is_as_in_kubernetes() {
+fn every_step_matches_kubernetes() {
     let kinds = kinds();
     let tool = std::env::var("TOOLS").map(|dir| Path::new(&dir).join("applyoracle"));
     let mut child = None;
@@ -137,7 +141,7 @@ fn every_step_is_as_in_kubernetes() {
             Box::new(BufReader::new(recorded.unwrap()))
         }
     };
-    let (mut n_steps, mut n_bad, mut spent) = (0, 0, [(0, Duration::ZERO); 2]);
+    let (mut n_steps, mut n_mismatches, mut spent) = (0, 0, [(0, Duration::ZERO); 2]);
     for line in steps.lines() {
         let line = line.unwrap();
         let step = json::decode_value(line.as_bytes()).unwrap().0;
@@ -154,8 +158,8 @@ fn every_step_is_as_in_kubernetes() {
             _ => false,
         };
         if !is_same {
-            n_bad += 1;
-            if n_bad <= 3 {
+            n_mismatches += 1;
+            if n_mismatches <= 3 {
                 let got = got.map(|object| json::to_go_string(&object));
                 println!("{line}\ngot {got:?}\n");
             }
@@ -166,6 +170,6 @@ fn every_step_is_as_in_kubernetes() {
     }
     assert!(n_steps > 100, "only {n_steps} steps");
     let [update, apply] = spent.map(|(n, sum)| sum / n.max(1));
-    println!("{n_steps} steps: {apply:?} an apply, {update:?} an update");
-    assert_eq!(n_bad, 0, "of {n_steps} steps");
+    println!("{n_steps} steps: {apply:?} per apply, {update:?} per update");
+    assert_eq!(n_mismatches, 0, "mismatches in {n_steps} steps");
 }

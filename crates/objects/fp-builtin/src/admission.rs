@@ -1,33 +1,33 @@
-//! Webhook configurations and admission policies (`pkg/apis/admissionregistration`). None of them
-//! acts yet, so their creation is refused; stored ones may be read, changed and deleted.
+//! Webhook configurations and admission policies (`pkg/apis/admissionregistration`). They are not
+//! enforced yet, so creating them is rejected. Existing objects can be read, updated and deleted.
 
 use fp_object::meta::Meta;
 use fp_object::names::name_is_dns_subdomain;
 use fp_object::{Object, Value};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 use serde_json::json;
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 const BASE: Strategy = Strategy {
     prepare_create: |object| object.set_meta("generation", 1),
     prepare_update: |object, old, _| rules::bump_generation(object, old, "spec"),
-    validate: |object| rules::meta(object, false, name_is_dns_subdomain),
-    validate_update: rules::meta_update_only,
+    validate: |object| rules::validate_meta(object, false, name_is_dns_subdomain),
+    validate_update: rules::validate_meta_update_only,
     allow_unconditional_update: false,
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
 pub const WEBHOOKS: Strategy = Strategy {
     default: default_webhooks,
     prepare_update: |object, old, _| rules::bump_generation(object, old, "webhooks"),
-    create_not_built: Some("Webhook admission"),
+    create_unimplemented: Some("Webhook admission"),
     ..BASE
 };
 
 pub const POLICY: Strategy =
-    Strategy { default: default_policy, create_not_built: Some("Policy admission"), ..BASE };
+    Strategy { default: default_policy, create_unimplemented: Some("Policy admission"), ..BASE };
 
 pub const POLICY_WITH_STATUS: Strategy = Strategy {
     prepare_create: |object| {
@@ -36,7 +36,7 @@ pub const POLICY_WITH_STATUS: Strategy = Strategy {
     },
     prepare_update: update_policy,
     reset_fields: |sub| match sub {
-        Sub::Status => &[&["spec"], &["metadata"]],
+        Subresource::Status => &[&["spec"], &["metadata"]],
         _ => &[&["status"]],
     },
     ..POLICY
@@ -44,7 +44,7 @@ pub const POLICY_WITH_STATUS: Strategy = Strategy {
 
 pub const BINDING: Strategy = Strategy {
     default: |object| default_constraints(object.map_mut(&["spec"]), "matchResources"),
-    create_not_built: Some("Policy admission"),
+    create_unimplemented: Some("Policy admission"),
     ..BASE
 };
 
@@ -87,11 +87,11 @@ fn default_constraints(spec: &mut Object, member: &str) {
     }
 }
 
-fn update_policy(object: &mut Object, old: &Object, sub: Sub) {
-    if sub == Sub::Status {
-        rules::keep(object, old, "spec");
+fn update_policy(object: &mut Object, old: &Object, sub: Subresource) {
+    if sub == Subresource::Status {
+        rules::restore(object, old, "spec");
         return;
     }
-    rules::keep(object, old, "status");
+    rules::restore(object, old, "status");
     rules::bump_generation(object, old, "spec");
 }

@@ -1,50 +1,52 @@
 //! Table columns of the built-in kinds (`pkg/printers/internalversion/printers.go`). Kinds without
-//! an own printer show their name and when they were made.
+//! a dedicated printer show their name and creation time.
 
 use fp_go::time;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::Column;
-use fp_schema::resource::Cell;
+use fp_schema::resource::CellSource;
 
 use crate::rules;
 
 type CellFn = fn(&Object) -> Value;
 
-/// One column: name, type, priority, cell.
-type Row = (&'static str, &'static str, i32, CellFn);
+/// A column's name, type, priority and cell function.
+type ColumnSpec = (&'static str, &'static str, i32, CellFn);
 
-/// The columns between a kind's name and its age, and those behind it.
+/// The columns of one kind.
 pub struct Columns {
-    between: &'static [Row],
-    behind: &'static [Row],
-    shape: Shape,
+    main: &'static [ColumnSpec],
+    after_age: &'static [ColumnSpec],
+    layout: ColumnLayout,
 }
 
-enum Shape {
-    /// Name, ..., Age, ...
+enum ColumnLayout {
+    /// Name, the `main` columns, Age, then the `after_age` columns.
     NameAndAge,
-    /// Name and Created At, which the server prints for kinds without a printer.
+    /// Name and Created At, for kinds without a dedicated printer.
     Default,
-    /// Only the rows themselves.
-    Own,
+    /// Only the `main` columns.
+    Custom,
 }
 
 impl Columns {
     pub fn build(&self) -> Vec<Column> {
         let mut out = Vec::new();
-        match self.shape {
-            Shape::NameAndAge => {
+        match self.layout {
+            ColumnLayout::NameAndAge => {
                 out.push(column("Name", "string", 0, name));
-                out.extend(self.between.iter().map(|r| column(r.0, r.1, r.2, r.3)));
+                out.extend(self.main.iter().map(|r| column(r.0, r.1, r.2, r.3)));
                 out.push(column("Age", "string", 0, age));
-                out.extend(self.behind.iter().map(|r| column(r.0, r.1, r.2, r.3)));
+                out.extend(self.after_age.iter().map(|r| column(r.0, r.1, r.2, r.3)));
             }
-            Shape::Default => {
+            ColumnLayout::Default => {
                 out.push(column("Name", "string", 0, name));
                 out.push(column("Created At", "date", 0, created_at));
             }
-            Shape::Own => out.extend(self.between.iter().map(|r| column(r.0, r.1, r.2, r.3))),
+            ColumnLayout::Custom => {
+                out.extend(self.main.iter().map(|r| column(r.0, r.1, r.2, r.3)))
+            }
         }
         out
     }
@@ -57,69 +59,72 @@ fn column(name: &str, kind: &str, priority: i32, cell: CellFn) -> Column {
         format: if name == "Name" { "name".into() } else { String::new() },
         description: String::new(),
         priority,
-        cell: Cell::Fn(cell),
+        cell: CellSource::Fn(cell),
     }
 }
 
-const fn named(between: &'static [Row]) -> Columns {
-    Columns { between, behind: &[], shape: Shape::NameAndAge }
+const fn with_name_and_age(main: &'static [ColumnSpec]) -> Columns {
+    Columns { main, after_age: &[], layout: ColumnLayout::NameAndAge }
 }
 
-pub const DEFAULT: Columns = Columns { between: &[], behind: &[], shape: Shape::Default };
-pub const NAME_AND_AGE: Columns = named(&[]);
+pub const DEFAULT: Columns = Columns { main: &[], after_age: &[], layout: ColumnLayout::Default };
+pub const NAME_AND_AGE: Columns = with_name_and_age(&[]);
 
 pub const NAMESPACE: Columns =
-    named(&[("Status", "string", 0, |o| rules::text(o, &["status", "phase"]).into())]);
+    with_name_and_age(&[("Status", "string", 0, |o| rules::text(o, &["status", "phase"]).into())]);
 
-pub const CONFIG_MAP: Columns =
-    named(&[("Data", "string", 0, |o| (map_len(o, "data") + map_len(o, "binaryData")).into())]);
+pub const CONFIG_MAP: Columns = with_name_and_age(&[("Data", "string", 0, |o| {
+    (map_len(o, "data") + map_len(o, "binaryData")).into()
+})]);
 
-pub const SECRET: Columns = named(&[
+pub const SECRET: Columns = with_name_and_age(&[
     ("Type", "string", 0, |o| rules::text(o, &["type"]).into()),
     ("Data", "string", 0, |o| map_len(o, "data").into()),
 ]);
 
-pub const LEASE: Columns =
-    named(&[("Holder", "string", 0, |o| rules::text(o, &["spec", "holderIdentity"]).into())]);
+pub const LEASE: Columns = with_name_and_age(&[("Holder", "string", 0, |o| {
+    rules::text(o, &["spec", "holderIdentity"]).into()
+})]);
 
-pub const QUOTA: Columns = named(&[
+pub const QUOTA: Columns = with_name_and_age(&[
     ("Request", "string", 0, |o| quota(o, false).into()),
     ("Limit", "string", 0, |o| quota(o, true).into()),
 ]);
 
-pub const WEBHOOKS: Columns =
-    named(&[("Webhooks", "integer", 0, |o| rules::list(o, &["webhooks"]).len().into())]);
+pub const WEBHOOKS: Columns = with_name_and_age(&[("Webhooks", "integer", 0, |o| {
+    rules::list(o, &["webhooks"]).len().into()
+})]);
 
-pub const VALIDATING_POLICY: Columns = named(&[
+pub const VALIDATING_POLICY: Columns = with_name_and_age(&[
     ("Validations", "integer", 0, |o| rules::list(o, &["spec", "validations"]).len().into()),
     ("ParamKind", "string", 0, param_kind),
 ]);
 
-pub const MUTATING_POLICY: Columns = named(&[
+pub const MUTATING_POLICY: Columns = with_name_and_age(&[
     ("Mutations", "integer", 0, |o| rules::list(o, &["spec", "mutations"]).len().into()),
     ("ParamKind", "string", 0, param_kind),
 ]);
 
-pub const POLICY_BINDING: Columns = named(&[
+pub const POLICY_BINDING: Columns = with_name_and_age(&[
     ("PolicyName", "string", 0, |o| rules::text(o, &["spec", "policyName"]).into()),
     ("ParamRef", "string", 0, param_ref),
 ]);
 
 pub const ROLE_BINDING: Columns = Columns {
-    between: &[("Role", "string", 0, |o| {
-        let of = |member| rules::text(o, &["roleRef", member]);
-        format!("{}/{}", of("kind"), of("name")).into()
+    main: &[("Role", "string", 0, |o| {
+        let field = |member| rules::text(o, &["roleRef", member]);
+        format!("{}/{}", field("kind"), field("name")).into()
     })],
-    behind: &[
+    after_age: &[
         ("Users", "string", 1, |o| subjects(o, "User").into()),
         ("Groups", "string", 1, |o| subjects(o, "Group").into()),
         ("ServiceAccounts", "string", 1, |o| subjects(o, "ServiceAccount").into()),
     ],
-    shape: Shape::NameAndAge,
+    layout: ColumnLayout::NameAndAge,
 };
 
 pub const CERTIFICATE: Columns = Columns {
-    between: &[
+    main: &[
         ("Name", "string", 0, name),
         ("Age", "string", 0, age),
         ("SignerName", "string", 0, |o| or_none(rules::text(o, &["spec", "signerName"])).into()),
@@ -127,12 +132,12 @@ pub const CERTIFICATE: Columns = Columns {
         ("RequestedDuration", "string", 0, requested_duration),
         ("Condition", "string", 0, |o| certificate_status(o).into()),
     ],
-    behind: &[],
-    shape: Shape::Own,
+    after_age: &[],
+    layout: ColumnLayout::Custom,
 };
 
 pub const EVENT: Columns = Columns {
-    between: &[
+    main: &[
         ("Last Seen", "string", 0, |o| last_seen(o).into()),
         ("Type", "string", 0, |o| rules::text(o, &["type"]).into()),
         ("Reason", "string", 0, |o| rules::text(o, &["reason"]).into()),
@@ -146,8 +151,8 @@ pub const EVENT: Columns = Columns {
         ("Count", "string", 1, event_count),
         ("Name", "string", 1, name),
     ],
-    behind: &[],
-    shape: Shape::Own,
+    after_age: &[],
+    layout: ColumnLayout::Custom,
 };
 
 fn name(object: &Object) -> Value {
@@ -155,16 +160,16 @@ fn name(object: &Object) -> Value {
 }
 
 fn age(object: &Object) -> Value {
-    since(object.at(&["metadata", "creationTimestamp"])).into()
+    format_age(object.at(&["metadata", "creationTimestamp"])).into()
 }
 
 fn created_at(object: &Object) -> Value {
     object.at(&["metadata", "creationTimestamp"]).cloned().unwrap_or(Value::Null)
 }
 
-fn since(at: Option<&Value>) -> String {
-    match at.and_then(Value::as_str).and_then(time::parse) {
-        Some(at) => time::human_duration(::time::OffsetDateTime::now_utc() - at),
+fn format_age(timestamp: Option<&Value>) -> String {
+    match timestamp.and_then(Value::as_str).and_then(time::parse) {
+        Some(timestamp) => time::human_duration(::time::OffsetDateTime::now_utc() - timestamp),
         None => "<unknown>".into(),
     }
 }
@@ -192,8 +197,8 @@ fn quota(object: &Object, limits: bool) -> String {
 fn param_kind(object: &Object) -> Value {
     match object.at(&["spec", "paramKind"]).and_then(Value::as_object) {
         Some(kind) => {
-            let of = |member| rules::text(kind, &[member]);
-            format!("{}/{}", of("apiVersion"), of("kind")).into()
+            let field = |member| rules::text(kind, &[member]);
+            format!("{}/{}", field("apiVersion"), field("kind")).into()
         }
         None => "<unset>".into(),
     }
@@ -252,9 +257,9 @@ fn certificate_status(object: &Object) -> String {
     out
 }
 
-/// A member of an event by its core name, in either of the two forms.
+/// Returns an event's field by its core/v1 name. Works for events of either API group.
 fn event_member<'a>(object: &'a Object, core: &'static str) -> Option<&'a Value> {
-    let member = crate::core_v1::event::name_in(object, core);
+    let member = crate::core_v1::event::field_name(object, core);
     object.get(member).filter(|v| !v.is_null())
 }
 
@@ -271,25 +276,25 @@ fn event_object(object: &Object) -> Value {
 }
 
 fn event_source(object: &Object) -> Value {
-    let first = |inner, other: &'static str| match event_text(object, "source", inner) {
+    let source_or = |inner, other: &'static str| match event_text(object, "source", inner) {
         "" => event_member(object, other).and_then(Value::as_str).unwrap_or("").to_owned(),
         text => text.to_owned(),
     };
     let (component, instance) =
-        (first("component", "reportingComponent"), first("host", "reportingInstance"));
+        (source_or("component", "reportingComponent"), source_or("host", "reportingInstance"));
     if instance.is_empty() { component.into() } else { format!("{component}, {instance}").into() }
 }
 
 fn first_seen(object: &Object) -> String {
-    since(event_member(object, "firstTimestamp").or_else(|| event_member(object, "eventTime")))
+    format_age(event_member(object, "firstTimestamp").or_else(|| event_member(object, "eventTime")))
 }
 
 fn last_seen(object: &Object) -> String {
     if let Some(series) = event_member(object, "series") {
-        return since(series.get("lastObservedTime"));
+        return format_age(series.get("lastObservedTime"));
     }
     match event_member(object, "lastTimestamp") {
-        Some(at) => since(Some(at)),
+        Some(timestamp) => format_age(Some(timestamp)),
         None => first_seen(object),
     }
 }

@@ -1,4 +1,4 @@
-//! The rules of the core group's kinds.
+//! Strategies for the kinds in the core group.
 
 pub mod config_map;
 pub mod event;

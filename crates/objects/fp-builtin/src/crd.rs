@@ -1,18 +1,18 @@
-//! CustomResourceDefinition: defaults and update rules
-//! (`apiextensions-apiserver/pkg/registry/customresourcedefinition`), and its stored form.
+//! The defaults, update rules and storage format of CustomResourceDefinitions
+//! (`apiextensions-apiserver/pkg/registry/customresourcedefinition`).
 //!
-//! What a CRD may say is `fp_schema`'s to check.
+//! Validation is implemented in `fp_schema`.
 
 mod storage;
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 use serde_json::json;
 
 pub use self::storage::{Error, decode_stored, encode_stored, from_storage, to_storage};
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 pub const STRATEGY: Strategy = Strategy {
     default,
@@ -21,8 +21,8 @@ pub const STRATEGY: Strategy = Strategy {
     validate: fp_schema::crd::validate,
     validate_update: fp_schema::crd::validate_update,
     allow_unconditional_update: false,
-    reset_fields: |sub| if sub == Sub::Status { &[&["spec"]] } else { &[&["status"]] },
-    ..PLAIN
+    reset_fields: |sub| if sub == Subresource::Status { &[&["spec"]] } else { &[&["status"]] },
+    ..DEFAULT_STRATEGY
 };
 
 fn default(object: &mut Object) {
@@ -38,7 +38,7 @@ fn default(object: &mut Object) {
         rules::set_default(service, "port", 443);
     }
     if rules::list(object, &["status", "storedVersions"]).is_empty() {
-        store_version(object);
+        record_storage_version(object);
     }
 }
 
@@ -52,7 +52,7 @@ fn default_names(spec: &mut Object) {
 }
 
 /// Adds the storage version's name to `status.storedVersions`.
-fn store_version(object: &mut Object) {
+fn record_storage_version(object: &mut Object) {
     let versions = rules::list(object, &["spec", "versions"]);
     let Some(storage) = versions.iter().find(|v| v.get("storage") == Some(&Value::Bool(true)))
     else {
@@ -67,7 +67,7 @@ fn store_version(object: &mut Object) {
     }
 }
 
-/// A status as Go prints it when nothing is set.
+/// Returns the JSON that Go produces for an empty status.
 fn empty_status() -> Value {
     json!({"conditions": null, "acceptedNames": {"plural": "", "kind": ""}, "storedVersions": null})
 }
@@ -75,15 +75,15 @@ fn empty_status() -> Value {
 fn prepare_create(object: &mut Object) {
     object.insert("status".into(), empty_status());
     object.set_meta("generation", 1);
-    store_version(object);
+    record_storage_version(object);
 }
 
-fn prepare_update(object: &mut Object, old: &Object, sub: Sub) {
-    if sub == Sub::Status {
-        rules::keep(object, old, "spec");
+fn prepare_update(object: &mut Object, old: &Object, sub: Subresource) {
+    if sub == Subresource::Status {
+        rules::restore(object, old, "spec");
         return;
     }
-    rules::keep(object, old, "status");
+    rules::restore(object, old, "status");
     rules::bump_generation(object, old, "spec");
-    store_version(object);
+    record_storage_version(object);
 }

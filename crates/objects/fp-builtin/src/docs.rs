@@ -1,10 +1,10 @@
-//! What the built-in kinds say of themselves, once a document is asked for.
+//! OpenAPI descriptions of the built-in kinds, loaded on first use.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use fp_object::Value;
-use fp_schema::openapi::docs::{self, Type};
+use fp_schema::openapi::docs::{self, TypeDocs};
 use k8s_openapi::api::admissionregistration::v1 as admission;
 use k8s_openapi::api::authentication::v1 as authentication;
 use k8s_openapi::api::authorization::v1 as authorization;
@@ -18,17 +18,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1 as meta;
 use k8s_openapi::apimachinery::pkg::{runtime, version};
 use schemars::SchemaGenerator;
 
-/// By component.
-static TYPES: LazyLock<HashMap<String, Type>> = LazyLock::new(|| docs::types(refer_to_all));
+/// The descriptions, keyed by component name.
+static TYPES: LazyLock<HashMap<String, TypeDocs>> = LazyLock::new(|| docs::types(register_kinds));
 
-/// The end of a list's component. The dependency has one type for all lists, without texts.
-const LIST: &str = "List";
+/// The name suffix of list components. `k8s-openapi` uses one generic list type, which has no
+/// descriptions.
+const LIST_SUFFIX: &str = "List";
 
-/// Writes the descriptions of a component, those that there are.
+/// Adds all available descriptions to a component.
 pub fn describe(name: &str, component: &mut Value) {
-    if let Some(about) = TYPES.get(name) {
-        about.describe(component);
-    } else if name.ends_with(LIST) {
+    if let Some(type_docs) = TYPES.get(name) {
+        type_docs.describe(component);
+    } else if name.ends_with(LIST_SUFFIX) {
         for field in ["apiVersion", "kind"] {
             if let Some(schema) = component["properties"].get_mut(field) {
                 docs::describe(schema, docs::list(field));
@@ -37,42 +38,42 @@ pub fn describe(name: &str, component: &mut Value) {
     }
 }
 
-/// The kinds; the types of their fields follow.
-fn refer_to_all(all: &mut SchemaGenerator) {
-    all.subschema_for::<core::ConfigMap>();
-    all.subschema_for::<core::Event>();
-    all.subschema_for::<core::Namespace>();
-    all.subschema_for::<core::ResourceQuota>();
-    all.subschema_for::<core::Secret>();
-    all.subschema_for::<core::ServiceAccount>();
-    all.subschema_for::<rbac::ClusterRole>();
-    all.subschema_for::<rbac::ClusterRoleBinding>();
-    all.subschema_for::<rbac::Role>();
-    all.subschema_for::<rbac::RoleBinding>();
-    all.subschema_for::<events::Event>();
-    all.subschema_for::<coordination::Lease>();
-    all.subschema_for::<certificates::CertificateSigningRequest>();
-    all.subschema_for::<autoscaling::Scale>();
-    all.subschema_for::<authentication::SelfSubjectReview>();
-    all.subschema_for::<authentication::TokenRequest>();
-    all.subschema_for::<authentication::TokenReview>();
-    all.subschema_for::<authorization::LocalSubjectAccessReview>();
-    all.subschema_for::<authorization::SelfSubjectAccessReview>();
-    all.subschema_for::<authorization::SelfSubjectRulesReview>();
-    all.subschema_for::<authorization::SubjectAccessReview>();
-    all.subschema_for::<admission::MutatingAdmissionPolicy>();
-    all.subschema_for::<admission::MutatingAdmissionPolicyBinding>();
-    all.subschema_for::<admission::MutatingWebhookConfiguration>();
-    all.subschema_for::<admission::ValidatingAdmissionPolicy>();
-    all.subschema_for::<admission::ValidatingAdmissionPolicyBinding>();
-    all.subschema_for::<admission::ValidatingWebhookConfiguration>();
-    all.subschema_for::<meta::APIGroupList>();
-    all.subschema_for::<meta::APIResourceList>();
-    all.subschema_for::<meta::APIVersions>();
-    all.subschema_for::<meta::DeleteOptions>();
-    all.subschema_for::<meta::ListMeta>();
-    all.subschema_for::<meta::Patch>();
-    all.subschema_for::<meta::Status>();
-    all.subschema_for::<runtime::RawExtension>();
-    all.subschema_for::<version::Info>();
+/// Registers the built-in kinds. The types of their fields are added automatically.
+fn register_kinds(generator: &mut SchemaGenerator) {
+    generator.subschema_for::<core::ConfigMap>();
+    generator.subschema_for::<core::Event>();
+    generator.subschema_for::<core::Namespace>();
+    generator.subschema_for::<core::ResourceQuota>();
+    generator.subschema_for::<core::Secret>();
+    generator.subschema_for::<core::ServiceAccount>();
+    generator.subschema_for::<rbac::ClusterRole>();
+    generator.subschema_for::<rbac::ClusterRoleBinding>();
+    generator.subschema_for::<rbac::Role>();
+    generator.subschema_for::<rbac::RoleBinding>();
+    generator.subschema_for::<events::Event>();
+    generator.subschema_for::<coordination::Lease>();
+    generator.subschema_for::<certificates::CertificateSigningRequest>();
+    generator.subschema_for::<autoscaling::Scale>();
+    generator.subschema_for::<authentication::SelfSubjectReview>();
+    generator.subschema_for::<authentication::TokenRequest>();
+    generator.subschema_for::<authentication::TokenReview>();
+    generator.subschema_for::<authorization::LocalSubjectAccessReview>();
+    generator.subschema_for::<authorization::SelfSubjectAccessReview>();
+    generator.subschema_for::<authorization::SelfSubjectRulesReview>();
+    generator.subschema_for::<authorization::SubjectAccessReview>();
+    generator.subschema_for::<admission::MutatingAdmissionPolicy>();
+    generator.subschema_for::<admission::MutatingAdmissionPolicyBinding>();
+    generator.subschema_for::<admission::MutatingWebhookConfiguration>();
+    generator.subschema_for::<admission::ValidatingAdmissionPolicy>();
+    generator.subschema_for::<admission::ValidatingAdmissionPolicyBinding>();
+    generator.subschema_for::<admission::ValidatingWebhookConfiguration>();
+    generator.subschema_for::<meta::APIGroupList>();
+    generator.subschema_for::<meta::APIResourceList>();
+    generator.subschema_for::<meta::APIVersions>();
+    generator.subschema_for::<meta::DeleteOptions>();
+    generator.subschema_for::<meta::ListMeta>();
+    generator.subschema_for::<meta::Patch>();
+    generator.subschema_for::<meta::Status>();
+    generator.subschema_for::<runtime::RawExtension>();
+    generator.subschema_for::<version::Info>();
 }

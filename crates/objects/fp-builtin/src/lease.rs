@@ -3,17 +3,17 @@
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
-/// Members of coordinated leader election, a feature that is off in Kubernetes 1.36 and here.
-const COORDINATED: [&str; 2] = ["strategy", "preferredHolder"];
+/// The fields for coordinated leader election, which is disabled both here and in Kubernetes 1.36.
+const COORDINATED_ELECTION_FIELDS: [&str; 2] = ["strategy", "preferredHolder"];
 
 pub const STRATEGY: Strategy = Strategy {
     prepare_create: |object| {
-        for member in COORDINATED {
+        for member in COORDINATED_ELECTION_FIELDS {
             object.remove_at(&["spec", member]);
         }
     },
@@ -22,12 +22,12 @@ pub const STRATEGY: Strategy = Strategy {
     validate_update,
     allow_create_on_update: true,
     allow_unconditional_update: false,
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
-/// A stored lease may keep the members that a new one may not have.
-fn prepare_update(object: &mut Object, old: &Object, _sub: Sub) {
-    for member in COORDINATED {
+/// Drops the coordinated leader election fields unless the stored Lease already has them.
+fn prepare_update(object: &mut Object, old: &Object, _sub: Subresource) {
+    for member in COORDINATED_ELECTION_FIELDS {
         if old.at(&["spec", member]).is_none() {
             object.remove_at(&["spec", member]);
         }
@@ -35,13 +35,13 @@ fn prepare_update(object: &mut Object, old: &Object, _sub: Sub) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::meta(object, true, names::name_is_dns_subdomain);
+    let mut errors = rules::validate_meta(object, true, names::name_is_dns_subdomain);
     validate_spec(object, &mut errors);
     errors
 }
 
-fn validate_update(object: &Object, old: &Object, _sub: Sub) -> Vec<FieldError> {
-    let mut errors = rules::meta_update(object, old);
+fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<FieldError> {
+    let mut errors = rules::validate_meta_update(object, old);
     validate_spec(object, &mut errors);
     errors
 }
@@ -58,7 +58,7 @@ fn validate_spec(object: &Object, errors: &mut Vec<FieldError>) {
     }
     let strategy = rules::text(object, &["spec", "strategy"]);
     if object.at(&["spec", "strategy"]).is_some_and(|v| !v.is_null()) {
-        // Go adds the member's name twice.
+        // Go repeats the field name in this path.
         let path = "spec.strategy.strategy";
         if strategy.contains('/') {
             for message in names::is_qualified_name(strategy) {

@@ -1,10 +1,10 @@
-//! The table of built-in resources: descriptors, defaults, validation, strategy.
+//! The built-in resources, with their descriptors, defaults, validation and strategies.
 //!
-//! [`resources`] is the whole of it: each row is a [`fp_schema::ResourceInfo`] whose strategy,
-//! protobuf message and columns stand in the module of its kind.
+//! The entry point is [`resources`], which returns one [`fp_schema::ResourceInfo`] per resource.
+//! Each kind's strategy is defined in its own module.
 //!
-//! Invariant: nothing here reads or writes anything but the object in hand.
-//! Deliberately absent: what a kind means to controllers, authorization and admission.
+//! Invariant: this crate only reads and modifies the objects passed to it. Controller,
+//! authorization and admission logic belongs elsewhere.
 
 mod admission;
 mod certificate;

@@ -1,4 +1,4 @@
-//! How the built-in kinds merge.
+//! Server-side apply merge schemas for the built-in kinds.
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
@@ -13,23 +13,24 @@ use crate::openapi;
 /// The types of `apiextensions.k8s.io/v1`, which no OpenAPI document publishes.
 static APIEXTENSIONS: LazyLock<Object> = LazyLock::new(|| {
     let text = include_str!("../data/apiextensions.json");
-    serde_json::from_str(text).expect("the data file is a JSON object: a test reads it")
+    serde_json::from_str(text).expect("the embedded data file is a JSON object")
 });
 
-/// By the kind's component. At most as many as there are built-in kinds.
+/// A cache keyed by component name, with at most one entry per built-in kind.
 static SCHEMAS: LazyLock<Mutex<HashMap<&'static str, Arc<Schema>>>> = LazyLock::new(Mutex::default);
 
-/// The schema of a component, published or not.
+/// Returns the schema of a component, including components that OpenAPI does not publish.
 pub fn component(name: &str) -> Option<&'static Value> {
     openapi::component(name).or_else(|| APIEXTENSIONS.get(name))
 }
 
-/// The merge types of a built-in kind, made when they are first asked for. `None`: no built-in.
+/// Returns the merge schema of a built-in kind, building it on first use. Returns `None` for custom
+/// resources.
 pub fn schema(info: &ResourceInfo) -> Option<Arc<Schema>> {
     let name = info.proto?.name;
     let mut schemas = SCHEMAS.lock();
-    let make = || Arc::new(Schema::builtin(name, &component));
-    Some(schemas.entry(name).or_insert_with(make).clone())
+    let build = || Arc::new(Schema::builtin(name, &component));
+    Some(schemas.entry(name).or_insert_with(build).clone())
 }
 
 #[cfg(test)]
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_has_its_types() {
+    fn every_kind_has_merge_schema() {
         for info in crate::resources() {
             let schema = schema(info).unwrap();
             let root = schema.node(schema.root()).map.as_ref().unwrap();
@@ -49,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn crds_merge_by_their_conditions() {
+    fn crd_conditions_merge_by_type() {
         let info = crate::resource("apiextensions.k8s.io", "customresourcedefinitions").unwrap();
         let schema = schema(info).unwrap();
         let field = |id, name: &str| schema.node(id).map.as_ref().unwrap().field(name).unwrap().id;

@@ -1,42 +1,50 @@
-//! Roles and bindings (`pkg/apis/rbac/validation`). Names need only be path segments.
+//! Roles and role bindings (`pkg/apis/rbac/validation`). Their names can be any valid path segment.
 
 use fp_object::field::{FieldError, Path};
 use fp_object::names::{name_is_dns_subdomain, name_is_path_segment};
 use fp_object::selector::validate_label_selector;
 use fp_object::{Object, Value};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 use serde_json::json;
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 pub const GROUP: &str = "rbac.authorization.k8s.io";
 
-const BASE: Strategy = Strategy { allow_create_on_update: true, ..PLAIN };
+const BASE: Strategy = Strategy { allow_create_on_update: true, ..DEFAULT_STRATEGY };
 
 pub const ROLE: Strategy = Strategy {
     validate: |object| validate_role(object, true),
-    validate_update: |object, old, sub| update(object, old, sub, |o| validate_role(o, true)),
+    validate_update: |object, old, sub| {
+        validate_update(object, old, sub, |o| validate_role(o, true))
+    },
     ..BASE
 };
 
 pub const CLUSTER_ROLE: Strategy = Strategy {
     validate: |object| validate_role(object, false),
-    validate_update: |object, old, sub| update(object, old, sub, |o| validate_role(o, false)),
+    validate_update: |object, old, sub| {
+        validate_update(object, old, sub, |o| validate_role(o, false))
+    },
     ..BASE
 };
 
 pub const ROLE_BINDING: Strategy = Strategy {
     default: default_binding,
     validate: |object| validate_binding(object, true),
-    validate_update: |object, old, sub| update(object, old, sub, |o| validate_binding(o, true)),
+    validate_update: |object, old, sub| {
+        validate_update(object, old, sub, |o| validate_binding(o, true))
+    },
     ..BASE
 };
 
 pub const CLUSTER_ROLE_BINDING: Strategy = Strategy {
     default: default_binding,
     validate: |object| validate_binding(object, false),
-    validate_update: |object, old, sub| update(object, old, sub, |o| validate_binding(o, false)),
+    validate_update: |object, old, sub| {
+        validate_update(object, old, sub, |o| validate_binding(o, false))
+    },
     ..BASE
 };
 
@@ -51,16 +59,16 @@ fn default_binding(object: &mut Object) {
     }
 }
 
-fn update(
+fn validate_update(
     object: &Object,
     old: &Object,
-    _sub: Sub,
+    _sub: Subresource,
     validate: fn(&Object) -> Vec<FieldError>,
 ) -> Vec<FieldError> {
     let mut errors = validate(object);
-    errors.extend(rules::meta_update(object, old));
+    errors.extend(rules::validate_meta_update(object, old));
     if object.get("roleRef") != old.get("roleRef") {
-        // Go prints the internal type, whose members have no JSON names.
+        // Go prints the internal type, which has no JSON tags.
         let role = |member| rules::text(object, &["roleRef", member]);
         let bad = json!({"APIGroup": role("apiGroup"), "Kind": role("kind"), "Name": role("name")});
         errors.push(FieldError::invalid("roleRef", bad, "cannot change roleRef"));
@@ -69,11 +77,11 @@ fn update(
 }
 
 fn validate_role(object: &Object, namespaced: bool) -> Vec<FieldError> {
-    let mut errors = rules::meta(object, namespaced, name_is_path_segment);
+    let mut errors = rules::validate_meta(object, namespaced, name_is_path_segment);
     let path = Path::Root.child("rules");
-    for (at, rule) in rules::list(object, &["rules"]).iter().enumerate() {
+    for (index, rule) in rules::list(object, &["rules"]).iter().enumerate() {
         if let Some(rule) = rule.as_object() {
-            validate_rule(rule, namespaced, path.index(at), &mut errors);
+            validate_rule(rule, namespaced, path.index(index), &mut errors);
         }
     }
     let Some(aggregation) = object.get("aggregationRule").and_then(Value::as_object) else {
@@ -86,9 +94,9 @@ fn validate_role(object: &Object, namespaced: bool) -> Vec<FieldError> {
         let detail = "at least one clusterRoleSelector required if aggregationRule is non-nil";
         errors.push(FieldError::required(path, detail));
     }
-    for (at, selector) in selectors.iter().enumerate() {
+    for (index, selector) in selectors.iter().enumerate() {
         if let Some(selector) = selector.as_object() {
-            errors.extend(validate_label_selector(selector, path.index(at)));
+            errors.extend(validate_label_selector(selector, path.index(index)));
         }
     }
     errors
@@ -123,7 +131,7 @@ fn validate_rule(rule: &Object, namespaced: bool, path: Path<'_>, errors: &mut V
 }
 
 fn validate_binding(object: &Object, namespaced: bool) -> Vec<FieldError> {
-    let mut errors = rules::meta(object, namespaced, name_is_path_segment);
+    let mut errors = rules::validate_meta(object, namespaced, name_is_path_segment);
     let role = |member| rules::text(object, &["roleRef", member]);
     if role("apiGroup") != GROUP {
         errors.push(FieldError::not_supported("roleRef.apiGroup", role("apiGroup"), &[GROUP]));
@@ -140,9 +148,9 @@ fn validate_binding(object: &Object, namespaced: bool) -> Vec<FieldError> {
         }
     }
     let path = Path::Root.child("subjects");
-    for (at, subject) in rules::list(object, &["subjects"]).iter().enumerate() {
+    for (index, subject) in rules::list(object, &["subjects"]).iter().enumerate() {
         if let Some(subject) = subject.as_object() {
-            validate_subject(subject, namespaced, path.index(at), &mut errors);
+            validate_subject(subject, namespaced, path.index(index), &mut errors);
         }
     }
     errors
@@ -154,13 +162,13 @@ fn validate_subject(
     path: Path<'_>,
     errors: &mut Vec<FieldError>,
 ) {
-    let of = |member| rules::text(subject, &[member]);
-    let (name, group) = (of("name"), of("apiGroup"));
+    let field = |member| rules::text(subject, &[member]);
+    let (name, group) = (field("name"), field("apiGroup"));
     if name.is_empty() {
         errors.push(FieldError::required(path.child("name"), ""));
     }
     let group_path = path.child("apiGroup");
-    match of("kind") {
+    match field("kind") {
         "ServiceAccount" => {
             if !name.is_empty() {
                 for message in name_is_dns_subdomain(name, false) {
@@ -170,7 +178,7 @@ fn validate_subject(
             if !group.is_empty() {
                 errors.push(FieldError::not_supported(group_path, group, &[""]));
             }
-            if !namespaced && of("namespace").is_empty() {
+            if !namespaced && field("namespace").is_empty() {
                 errors.push(FieldError::required(path.child("namespace"), ""));
             }
         }

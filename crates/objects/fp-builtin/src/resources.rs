@@ -1,4 +1,4 @@
-//! The rows of the table: every built-in resource, in the order of discovery.
+//! The table of all built-in resources, in discovery order.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, LazyLock};
@@ -15,14 +15,15 @@ use crate::columns::{self, Columns};
 use crate::core_v1::{config_map, event, namespace, quota, secret, service_account};
 use crate::{admission, certificate, crd, lease, rbac, review, tables};
 
-const ALL: &[&str] =
+const ALL_VERBS: &[&str] =
     &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
-const NO_COLLECTION: &[&str] = &["create", "delete", "get", "list", "patch", "update", "watch"];
-const CREATE: &[&str] = &["create"];
+const NO_DELETE_COLLECTION: &[&str] =
+    &["create", "delete", "get", "list", "patch", "update", "watch"];
+const CREATE_ONLY: &[&str] = &["create"];
 
 const API_EXTENSIONS: &[&str] = &["api-extensions"];
 
-/// A row; all built-in resources have the one version `v1`.
+/// One built-in resource. Its only version is `v1`.
 struct Row {
     group: &'static str,
     resource: &'static str,
@@ -51,7 +52,7 @@ const fn row(
         scope,
         short_names,
         categories,
-        verbs: ALL,
+        verbs: ALL_VERBS,
         status: false,
         strategy,
         message,
@@ -60,22 +61,22 @@ const fn row(
 }
 
 impl Row {
-    const fn short(mut self, names: &'static [&'static str]) -> Self {
+    const fn with_short_names(mut self, names: &'static [&'static str]) -> Self {
         self.short_names = names;
         self
     }
 
-    const fn status(mut self) -> Self {
+    const fn with_status(mut self) -> Self {
         self.status = true;
         self
     }
 
-    const fn verbs(mut self, verbs: &'static [&'static str]) -> Self {
+    const fn with_verbs(mut self, verbs: &'static [&'static str]) -> Self {
         self.verbs = verbs;
         self
     }
 
-    const fn extension(mut self) -> Self {
+    const fn in_api_extensions(mut self) -> Self {
         self.categories = API_EXTENSIONS;
         self
     }
@@ -103,7 +104,7 @@ impl Row {
                 scale: None,
                 columns: self.columns.build(),
                 selectable: Vec::new(),
-                openapi: fp_schema::resource::Source::Builtin(self.message.name),
+                openapi: fp_schema::resource::SchemaSource::Builtin(self.message.name),
             }],
             storage: 0,
             strategy: Some(self.strategy),
@@ -124,26 +125,26 @@ static ROWS: &[Row] = &[
         &tables::core::CONFIG_MAP,
         columns::CONFIG_MAP,
     )
-    .short(&["cm"]),
+    .with_short_names(&["cm"]),
     row(("", "events", "Event", Namespaced), &event::CORE, &tables::core::EVENT, columns::EVENT)
-        .short(&["ev"]),
+        .with_short_names(&["ev"]),
     row(
         ("", "namespaces", "Namespace", Cluster),
         &namespace::STRATEGY,
         &tables::core::NAMESPACE,
         columns::NAMESPACE,
     )
-    .short(&["ns"])
-    .verbs(NO_COLLECTION)
-    .status(),
+    .with_short_names(&["ns"])
+    .with_verbs(NO_DELETE_COLLECTION)
+    .with_status(),
     row(
         ("", "resourcequotas", "ResourceQuota", Namespaced),
         &quota::STRATEGY,
         &tables::core::RESOURCE_QUOTA,
         columns::QUOTA,
     )
-    .short(&["quota"])
-    .status(),
+    .with_short_names(&["quota"])
+    .with_status(),
     row(
         ("", "secrets", "Secret", Namespaced),
         &secret::STRATEGY,
@@ -156,57 +157,57 @@ static ROWS: &[Row] = &[
         &tables::core::SERVICE_ACCOUNT,
         columns::NAME_AND_AGE,
     )
-    .short(&["sa"]),
+    .with_short_names(&["sa"]),
     row(
         (AUTHN, "selfsubjectreviews", "SelfSubjectReview", Cluster),
         &review::BASE,
         &tables::authentication::SELF_SUBJECT_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         (AUTHN, "tokenreviews", "TokenReview", Cluster),
         &review::TOKEN,
         &tables::authentication::TOKEN_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         (AUTHZ, "localsubjectaccessreviews", "LocalSubjectAccessReview", Namespaced),
         &review::LOCAL_SUBJECT,
         &tables::authorization::LOCAL_SUBJECT_ACCESS_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         (AUTHZ, "selfsubjectaccessreviews", "SelfSubjectAccessReview", Cluster),
         &review::SELF_SUBJECT,
         &tables::authorization::SELF_SUBJECT_ACCESS_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         (AUTHZ, "selfsubjectrulesreviews", "SelfSubjectRulesReview", Cluster),
         &review::BASE,
         &tables::authorization::SELF_SUBJECT_RULES_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         (AUTHZ, "subjectaccessreviews", "SubjectAccessReview", Cluster),
         &review::SUBJECT,
         &tables::authorization::SUBJECT_ACCESS_REVIEW,
         columns::DEFAULT,
     )
-    .verbs(CREATE),
+    .with_verbs(CREATE_ONLY),
     row(
         ("certificates.k8s.io", "certificatesigningrequests", "CertificateSigningRequest", Cluster),
         &certificate::STRATEGY,
         &tables::certificates::CERTIFICATE_SIGNING_REQUEST,
         columns::CERTIFICATE,
     )
-    .short(&["csr"])
-    .status(),
+    .with_short_names(&["csr"])
+    .with_status(),
     row(
         ("coordination.k8s.io", "leases", "Lease", Namespaced),
         &lease::STRATEGY,
@@ -243,29 +244,29 @@ static ROWS: &[Row] = &[
         &tables::admissionregistration::MUTATING_ADMISSION_POLICY,
         columns::MUTATING_POLICY,
     )
-    .extension(),
+    .in_api_extensions(),
     row(
         (ADMISSION, "mutatingadmissionpolicybindings", "MutatingAdmissionPolicyBinding", Cluster),
         &admission::BINDING,
         &tables::admissionregistration::MUTATING_ADMISSION_POLICY_BINDING,
         columns::POLICY_BINDING,
     )
-    .extension(),
+    .in_api_extensions(),
     row(
         (ADMISSION, "mutatingwebhookconfigurations", "MutatingWebhookConfiguration", Cluster),
         &admission::WEBHOOKS,
         &tables::admissionregistration::MUTATING_WEBHOOK_CONFIGURATION,
         columns::WEBHOOKS,
     )
-    .extension(),
+    .in_api_extensions(),
     row(
         (ADMISSION, "validatingadmissionpolicies", "ValidatingAdmissionPolicy", Cluster),
         &admission::POLICY_WITH_STATUS,
         &tables::admissionregistration::VALIDATING_ADMISSION_POLICY,
         columns::VALIDATING_POLICY,
     )
-    .extension()
-    .status(),
+    .in_api_extensions()
+    .with_status(),
     row(
         (
             ADMISSION,
@@ -277,30 +278,30 @@ static ROWS: &[Row] = &[
         &tables::admissionregistration::VALIDATING_ADMISSION_POLICY_BINDING,
         columns::POLICY_BINDING,
     )
-    .extension(),
+    .in_api_extensions(),
     row(
         (ADMISSION, "validatingwebhookconfigurations", "ValidatingWebhookConfiguration", Cluster),
         &admission::WEBHOOKS,
         &tables::admissionregistration::VALIDATING_WEBHOOK_CONFIGURATION,
         columns::WEBHOOKS,
     )
-    .extension(),
+    .in_api_extensions(),
     row(
         ("events.k8s.io", "events", "Event", Namespaced),
         &event::EVENTS,
         &tables::events::EVENT,
         columns::EVENT,
     )
-    .short(&["ev"]),
+    .with_short_names(&["ev"]),
     row(
         ("apiextensions.k8s.io", "customresourcedefinitions", "CustomResourceDefinition", Cluster),
         &crd::STRATEGY,
         &tables::apiextensions::CUSTOM_RESOURCE_DEFINITION,
         columns::DEFAULT,
     )
-    .short(&["crd", "crds"])
-    .extension()
-    .status(),
+    .with_short_names(&["crd", "crds"])
+    .in_api_extensions()
+    .with_status(),
 ];
 
 const AUTHN: &str = "authentication.k8s.io";
@@ -310,26 +311,26 @@ const ADMISSION: &str = "admissionregistration.k8s.io";
 static RESOURCES: LazyLock<Vec<Arc<ResourceInfo>>> =
     LazyLock::new(|| ROWS.iter().map(|row| Arc::new(row.info())).collect());
 
-/// The built-in resources in the order of discovery: the core group, then the groups as `/apis`
-/// lists them.
+/// Returns the built-in resources in discovery order: the core group first, then the groups as
+/// listed by `/apis`.
 pub fn resources() -> &'static [Arc<ResourceInfo>] {
     &RESOURCES
 }
 
-/// The built-in resource of that name.
+/// Looks up a built-in resource by group and name.
 pub fn resource(group: &str, resource: &str) -> Option<&'static Arc<ResourceInfo>> {
     RESOURCES.iter().find(|r| &*r.gr.group == group && &*r.gr.resource == resource)
 }
 
-/// The resource under whose key and in whose form objects of `info` are stored, when it is another:
-/// events of `events.k8s.io` are core events.
+/// Returns the resource whose storage keys and format `info` uses, if it is a different one. Events
+/// in `events.k8s.io` are stored as core events.
 pub fn stored_as(info: &ResourceInfo) -> Option<&'static Arc<ResourceInfo>> {
     let is_alias = &*info.gr.group == "events.k8s.io" && &*info.gr.resource == "events";
     if is_alias { resource("", "events") } else { None }
 }
 
-/// The group and version in which objects of the resource are stored. Where they differ from the
-/// served ones the wire form is the same, but for events and CRDs.
+/// Returns the group and version in which a resource is stored. Except for events and CRDs, the
+/// stored and served versions have the same wire format.
 pub fn stored_gv(info: &ResourceInfo) -> Gv {
     match (&*info.gr.group, &*info.gr.resource) {
         ("events.k8s.io", _) => Gv::new("", "v1"),
@@ -341,9 +342,10 @@ pub fn stored_gv(info: &ResourceInfo) -> Gv {
     }
 }
 
-/// `storageVersionHash` of discovery, from the group, version and kind that are stored. kcp puts
-/// the cluster before them, which is empty for built-in resources (`discovery.StorageVersionHash`).
-/// `None` for what is not stored.
+/// Returns the `storageVersionHash` for discovery, or `None` if the resource is not stored.
+///
+/// It hashes the stored group, version and kind. kcp prepends the cluster name, which is empty for
+/// built-ins (`discovery.StorageVersionHash`).
 pub fn storage_version_hash(info: &ResourceInfo) -> Option<String> {
     if info.strategy.is_some_and(|s| s.virtual_only) {
         return None;

@@ -1,5 +1,5 @@
-//! The access reviews (`pkg/apis/authorization/validation`): requests that are answered, not
-//! stored.
+//! Access reviews (`pkg/apis/authorization/validation`). The server evaluates these objects without
+//! storing them.
 
 use fp_object::field::FieldError;
 use fp_object::{Object, Value};
@@ -7,16 +7,16 @@ use fp_schema::Strategy;
 use serde_json::json;
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
-pub const BASE: Strategy = Strategy { virtual_only: true, ..PLAIN };
+pub const BASE: Strategy = Strategy { virtual_only: true, ..DEFAULT_STRATEGY };
 
-pub const TOKEN: Strategy = Strategy { create_not_built: Some("Token review"), ..BASE };
+pub const TOKEN: Strategy = Strategy { create_unimplemented: Some("Token review"), ..BASE };
 
 pub const SUBJECT: Strategy = Strategy {
     validate: |object| {
-        let mut errors = attributes(object, true);
-        empty_metadata(object, false, &mut errors);
+        let mut errors = validate_attributes(object, true);
+        validate_empty_metadata(object, false, &mut errors);
         errors
     },
     ..BASE
@@ -24,18 +24,18 @@ pub const SUBJECT: Strategy = Strategy {
 
 pub const SELF_SUBJECT: Strategy = Strategy {
     validate: |object| {
-        let mut errors = attributes(object, false);
-        empty_metadata(object, false, &mut errors);
+        let mut errors = validate_attributes(object, false);
+        validate_empty_metadata(object, false, &mut errors);
         errors
     },
     ..BASE
 };
 
-pub const LOCAL_SUBJECT: Strategy = Strategy { validate: local_subject, ..BASE };
+pub const LOCAL_SUBJECT: Strategy = Strategy { validate: validate_local_subject, ..BASE };
 
-fn local_subject(object: &Object) -> Vec<FieldError> {
-    let mut errors = attributes(object, true);
-    empty_metadata(object, true, &mut errors);
+fn validate_local_subject(object: &Object) -> Vec<FieldError> {
+    let mut errors = validate_attributes(object, true);
+    validate_empty_metadata(object, true, &mut errors);
     if object.get("spec").is_some_and(|s| s.get("resourceAttributes").is_some()) {
         let namespace = rules::text(object, &["spec", "resourceAttributes", "namespace"]);
         if namespace != rules::text(object, &["metadata", "namespace"]) {
@@ -43,28 +43,28 @@ fn local_subject(object: &Object) -> Vec<FieldError> {
             errors.push(FieldError::invalid(path, namespace, "must match metadata.namespace"));
         }
     }
-    if let Some(other) = non_resource(object) {
+    if let Some(bad_value) = non_resource_attributes(object) {
         let detail = "disallowed on this kind of request";
-        errors.push(FieldError::invalid("spec.nonResourceAttributes", other, detail));
+        errors.push(FieldError::invalid("spec.nonResourceAttributes", bad_value, detail));
     }
     errors
 }
 
-/// `spec.nonResourceAttributes` as Go prints it: the internal type's members have no JSON names.
-fn non_resource(object: &Object) -> Option<Value> {
+/// Returns `spec.nonResourceAttributes` as Go prints its internal type, which has no JSON tags.
+fn non_resource_attributes(object: &Object) -> Option<Value> {
     let spec = object.get("spec")?.get("nonResourceAttributes")?.as_object()?;
-    let of = |member| rules::text(spec, &[member]);
-    Some(json!({"Path": of("path"), "Verb": of("verb")}))
+    let field = |member| rules::text(spec, &[member]);
+    Some(json!({"Path": field("path"), "Verb": field("verb")}))
 }
 
-fn attributes(object: &Object, names_subject: bool) -> Vec<FieldError> {
+fn validate_attributes(object: &Object, requires_subject: bool) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let Some(spec) = object.get("spec").and_then(Value::as_object) else { return errors };
     let resource = spec.get("resourceAttributes").and_then(Value::as_object);
-    match (resource, non_resource(object)) {
-        (Some(_), Some(other)) => {
+    match (resource, non_resource_attributes(object)) {
+        (Some(_), Some(bad_value)) => {
             let detail = "cannot be specified in combination with resourceAttributes";
-            errors.push(FieldError::invalid("spec.nonResourceAttributes", other, detail));
+            errors.push(FieldError::invalid("spec.nonResourceAttributes", bad_value, detail));
         }
         (None, None) => {
             let detail =
@@ -73,7 +73,7 @@ fn attributes(object: &Object, names_subject: bool) -> Vec<FieldError> {
         }
         _ => {}
     }
-    if names_subject
+    if requires_subject
         && rules::text(spec, &["user"]).is_empty()
         && rules::list(spec, &["groups"]).is_empty()
     {
@@ -105,7 +105,7 @@ fn validate_selector(member: &str, selector: &Object, errors: &mut Vec<FieldErro
     }
 }
 
-fn empty_metadata(object: &Object, allow_namespace: bool, errors: &mut Vec<FieldError>) {
+fn validate_empty_metadata(object: &Object, allow_namespace: bool, errors: &mut Vec<FieldError>) {
     let Some(metadata) = object.get("metadata").and_then(Value::as_object) else { return };
     let allowed = |key: &str| key == "managedFields" || allow_namespace && key == "namespace";
     let is_zero = |value: &Value| value.is_null() || value.as_str() == Some("");

@@ -1,60 +1,64 @@
-//! What the rules of several kinds share: metadata, members kept from the old object, small
-//! readers.
+//! Functions shared by the strategies, for validating metadata, restoring old fields and accessing
+//! values.
 
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::names::NameFn;
 use fp_object::{Object, Value, object_meta};
-use fp_schema::Sub;
+use fp_schema::Subresource;
 
-/// Metadata of an object of the kind, as `ValidateObjectMeta` has it.
-pub fn meta(object: &Object, namespaced: bool, name: NameFn) -> Vec<FieldError> {
+/// Validates an object's metadata like `ValidateObjectMeta`.
+pub fn validate_meta(object: &Object, namespaced: bool, name: NameFn) -> Vec<FieldError> {
     object_meta::validate(object, namespaced, name, Path::Root.child("metadata"))
 }
 
-/// Metadata against the stored object, as `ValidateObjectMetaUpdate` has it.
-pub fn meta_update(object: &Object, old: &Object) -> Vec<FieldError> {
+/// Validates a metadata update like `ValidateObjectMetaUpdate`.
+pub fn validate_meta_update(object: &Object, old: &Object) -> Vec<FieldError> {
     object_meta::validate_update(object, old, Path::Root.child("metadata"))
 }
 
-pub fn change_nothing(_object: &mut Object) {}
+pub fn noop(_object: &mut Object) {}
 
-pub fn keep_nothing(_object: &mut Object, _old: &Object, _sub: Sub) {}
+pub fn noop_update(_object: &mut Object, _old: &Object, _sub: Subresource) {}
 
-pub fn meta_update_only(object: &Object, old: &Object, _sub: Sub) -> Vec<FieldError> {
-    meta_update(object, old)
+pub fn validate_meta_update_only(
+    object: &Object,
+    old: &Object,
+    _sub: Subresource,
+) -> Vec<FieldError> {
+    validate_meta_update(object, old)
 }
 
 pub fn no_field_value(_object: &Object, _label: &str) -> String {
     String::new()
 }
 
-/// Gives the member back the value that it has in `old`.
-pub fn keep(object: &mut Object, old: &Object, member: &str) {
+/// Resets `member` to its value in `old`.
+pub fn restore(object: &mut Object, old: &Object, member: &str) {
     match old.get(member) {
         Some(value) => drop(object.insert(member.to_owned(), value.clone())),
         None => drop(object.remove(member)),
     }
 }
 
-/// A higher generation when the member differs from the stored one.
+/// Increments the generation if `member` has changed.
 pub fn bump_generation(object: &mut Object, old: &Object, member: &str) {
     if object.get(member) != old.get(member) {
         object.set_meta("generation", old.generation() + 1);
     }
 }
 
-/// The text at a path, empty when there is none.
+/// Returns the string at `path`, or an empty string if there is none.
 pub fn text<'a>(object: &'a Object, path: &[&str]) -> &'a str {
     object.text(path).unwrap_or("")
 }
 
-/// The list at a path, empty when there is none.
+/// Returns the list at `path`, or an empty slice if there is none.
 pub fn list<'a>(object: &'a Object, path: &[&str]) -> &'a [Value] {
     object.at(path).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-/// The entries of the map at a path.
+/// Iterates over the entries of the map at `path`.
 pub fn entries<'a>(
     object: &'a Object,
     path: &[&str],
@@ -62,18 +66,18 @@ pub fn entries<'a>(
     object.at(path).and_then(Value::as_object).into_iter().flatten()
 }
 
-/// The object inside `map` at `key`, when it is one.
+/// Returns the value at `key` if it is an object.
 pub fn object_mut<'a>(map: &'a mut Object, key: &str) -> Option<&'a mut Object> {
     map.get_mut(key)?.as_object_mut()
 }
 
-/// The objects in the list at `key`.
+/// Iterates over the objects in the list at `key`.
 pub fn objects_mut<'a>(map: &'a mut Object, key: &str) -> impl Iterator<Item = &'a mut Object> {
     let list = map.get_mut(key).and_then(Value::as_array_mut);
     list.into_iter().flatten().filter_map(Value::as_object_mut)
 }
 
-/// Sets a member that is absent or an empty text.
+/// Sets `key` if it is missing, null or an empty string.
 pub fn set_default(map: &mut Object, key: &str, value: impl Into<Value>) {
     let is_set = map.get(key).is_some_and(|v| !v.is_null() && v.as_str() != Some(""));
     if !is_set {
@@ -81,8 +85,8 @@ pub fn set_default(map: &mut Object, key: &str, value: impl Into<Value>) {
     }
 }
 
-/// The number of bytes that base64 text stands for.
-pub fn base64_len(text: &str) -> usize {
+/// Returns the decoded length of a base64 string.
+pub fn base64_decoded_len(text: &str) -> usize {
     let padding = text.bytes().rev().take_while(|b| *b == b'=').count();
     (text.len() / 4 * 3).saturating_sub(padding)
 }

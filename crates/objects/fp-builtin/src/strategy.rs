@@ -5,13 +5,13 @@ use sha2::Digest;
 
 use crate::rules;
 
-/// A kind that has no rules of its own: what the others start from.
-pub(crate) const PLAIN: Strategy = Strategy {
-    default: rules::change_nothing,
-    prepare_create: rules::change_nothing,
-    prepare_update: rules::keep_nothing,
+/// The strategy without any kind-specific rules, which the other strategies extend.
+pub(crate) const DEFAULT_STRATEGY: Strategy = Strategy {
+    default: rules::noop,
+    prepare_create: rules::noop,
+    prepare_update: rules::noop_update,
     validate: |_| Vec::new(),
-    validate_update: rules::meta_update_only,
+    validate_update: rules::validate_meta_update_only,
     field_labels: &[],
     field_value: rules::no_field_value,
     allow_create_on_update: false,
@@ -19,6 +19,6 @@ pub(crate) const PLAIN: Strategy = Strategy {
     reset_fields: |_| &[],
     subresources: &[],
     grace_secs: None,
-    create_not_built: None,
+    create_unimplemented: None,
     virtual_only: false,
 };

@@ -1,6 +1,7 @@
-//! Wire descriptors of the built-in kinds, one module per API group, and of `metav1`.
+//! Protobuf descriptors for the built-in kinds and `metav1`, with one module per API group.
 //!
-//! The modules are printed by `go run . tables DIR` in `tests/tools/typetables`, then formatted.
+//! To regenerate the modules, run `go run . tables DIR` in `tests/tools/typetables` and format the
+//! output.
 
 pub mod admissionregistration;
 pub mod apiextensions;

@@ -1,8 +1,8 @@
-//! Table rows of the built-in kinds.
+//! Tests the table columns of the built-in kinds.
 
 use expect_test::{Expect, expect};
 use fp_object::Object;
-use fp_schema::resource::Cell;
+use fp_schema::resource::CellSource;
 use serde_json::{Value, json};
 
 fn check(group: &str, resource: &str, object: Value, expected: Expect) {
@@ -10,7 +10,9 @@ fn check(group: &str, resource: &str, object: Value, expected: Expect) {
     let object: &Object = object.as_object().expect("an object");
     let mut out = String::new();
     for column in &info.versions[0].columns {
-        let Cell::Fn(cell) = column.cell else { panic!("built-ins have functions") };
+        let CellSource::Fn(cell) = column.cell else {
+            panic!("built-in columns should use cell functions")
+        };
         let mark = if column.priority > 0 { "*" } else { "" };
         out.push_str(&format!("{mark}{} ({}): {}\n", column.name, column.kind, cell(object)));
     }

@@ -1,9 +1,9 @@
-//! CustomResourceDefinitions: the stored form and the update rules.
+//! Tests the storage format and update rules of CustomResourceDefinitions.
 
 use expect_test::expect;
 use fp_builtin::crd;
 use fp_object::{Object, Value};
-use fp_schema::Sub;
+use fp_schema::Subresource;
 use serde_json::json;
 
 const STORED: &str = include_str!("data/crd-stored.json");
@@ -13,17 +13,17 @@ fn object(value: Value) -> Object {
 }
 
 #[test]
-fn stored_bytes_come_back() {
+fn stored_bytes_round_trip() {
     let v1 = crd::decode_stored(STORED.as_bytes()).unwrap();
     assert_eq!(v1["apiVersion"], "apiextensions.k8s.io/v1");
     assert_eq!(v1["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["type"], "object");
     assert!(v1["spec"].get("version").is_none() && v1["spec"].get("validation").is_none());
-    let again = crd::encode_stored(&v1).unwrap();
-    assert_eq!(String::from_utf8(again).unwrap(), STORED);
+    let reencoded = crd::encode_stored(&v1).unwrap();
+    assert_eq!(String::from_utf8(reencoded).unwrap(), STORED);
 }
 
 #[test]
-fn what_versions_share_stands_once() {
+fn hoists_fields_shared_by_all_versions() {
     let version = |name: &str, schema: Value| {
         json!({
             "name": name, "served": true, "storage": name == "v1", "schema": {"openAPIV3Schema": schema},
@@ -49,13 +49,13 @@ fn what_versions_share_stands_once() {
     expect![[r#"
         {"kind":"CustomResourceDefinition","apiVersion":"apiextensions.k8s.io/v1beta1","metadata":{"name":"as.example.dev"},"spec":{"group":"example.dev","version":"v1","names":{"plural":"as","kind":"A"},"scope":"Cluster","subresources":{"status":{}},"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"description":"a \u003c b","type":"object"}}},{"name":"v2","served":true,"storage":false,"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}],"additionalPrinterColumns":[{"name":"X","type":"string","JSONPath":".spec.x"}],"conversion":{"strategy":"Webhook","webhookClientConfig":{"service":{"namespace":"n","name":"s"}},"conversionReviewVersions":["v1"]},"preserveUnknownFields":false},"status":{"conditions":null,"acceptedNames":{"plural":"","kind":""},"storedVersions":null}}
     "#]].assert_eq(&stored);
-    let back = crd::decode_stored(stored.as_bytes()).unwrap();
-    assert_eq!(back["spec"]["versions"], crd["spec"]["versions"]);
-    expect![[r#"{"strategy":"Webhook","webhook":{"clientConfig":{"service":{"name":"s","namespace":"n","port":443}},"conversionReviewVersions":["v1"]}}"#]].assert_eq(&back["spec"]["conversion"].to_string());
+    let decoded = crd::decode_stored(stored.as_bytes()).unwrap();
+    assert_eq!(decoded["spec"]["versions"], crd["spec"]["versions"]);
+    expect![[r#"{"strategy":"Webhook","webhook":{"clientConfig":{"service":{"name":"s","namespace":"n","port":443}},"conversionReviewVersions":["v1"]}}"#]].assert_eq(&decoded["spec"]["conversion"].to_string());
 }
 
 #[test]
-fn old_stored_forms_are_read() {
+fn decodes_legacy_storage_format() {
     let stored = json!({
         "kind": "CustomResourceDefinition", "apiVersion": "apiextensions.k8s.io/v1beta1",
         "metadata": {"name": "as.example.dev"},
@@ -69,7 +69,7 @@ fn old_stored_forms_are_read() {
 }
 
 #[test]
-fn generation_counts_changes_of_the_spec() {
+fn spec_change_bumps_generation() {
     let info = fp_builtin::resource("apiextensions.k8s.io", "customresourcedefinitions").unwrap();
     let strategy = info.strategy.unwrap();
     let mut crd = object(json!({
@@ -89,10 +89,10 @@ fn generation_counts_changes_of_the_spec() {
         {"name": "v1", "served": true, "storage": false}, {"name": "v2", "served": true, "storage": true},
     ]);
     new["status"] = json!({});
-    (strategy.prepare_update)(&mut new, &crd, Sub::Main);
+    (strategy.prepare_update)(&mut new, &crd, Subresource::Main);
     let text = format!("{} {}", new["metadata"]["generation"], new["status"]["storedVersions"]);
     expect![[r#"2 ["v1","v2"]"#]].assert_eq(&text);
 
-    (strategy.prepare_update)(&mut new, &crd, Sub::Status);
+    (strategy.prepare_update)(&mut new, &crd, Subresource::Status);
     assert_eq!(new["spec"], crd["spec"]);
 }

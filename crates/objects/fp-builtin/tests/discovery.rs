@@ -1,5 +1,6 @@
-//! The table against what Kubernetes 1.36 lists in kcp's discovery: group, resource, kind,
-//! singular, scope, short names, categories, verbs, subresources, storage version hash.
+//! Compares the built-in resources with the discovery data of kcp (Kubernetes 1.36). Each line
+//! holds the group, resource, kind, singular name, scope, short names, categories, verbs,
+//! subresources and storage version hash.
 
 use fp_schema::{ResourceInfo, Scope};
 
@@ -27,14 +28,14 @@ fn line(info: &ResourceInfo) -> String {
 }
 
 #[test]
-fn resources_are_those_of_discovery() {
+fn resources_match_kcp_discovery() {
     let lines: Vec<String> = fp_builtin::resources().iter().map(|info| line(info)).collect();
     let expected: Vec<&str> = include_str!("data/discovery.txt").lines().collect();
     assert_eq!(lines, expected);
 }
 
 #[test]
-fn every_kind_has_its_message_and_its_schema() {
+fn every_kind_has_descriptor_and_schema() {
     for info in fp_builtin::resources() {
         let message = info.proto.expect("every built-in has a message");
         assert_eq!(message.short_name(), &*info.kind);

@@ -1,5 +1,8 @@
-//! The built-in objects that a Go kcp answered: each is what our table makes of it. They lie beside
-//! the repository, in `../shared/golden`; without them the test says so and passes.
+//! Checks that built-in objects recorded from Go kcp are valid, and that defaulting and encoding
+//! leave them unchanged.
+//!
+//! The recordings are outside the repository, in `../shared/golden`. If they are missing, the test
+//! prints a notice and passes.
 
 use std::path::Path;
 
@@ -17,8 +20,8 @@ const CLUSTERS: [&str; 7] = [
 ];
 
 fn objects(cluster: &str) -> Option<Vec<Object>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/golden");
-    let text = std::fs::read_to_string(folder.join(format!("objects-{cluster}.json"))).ok()?;
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/golden");
+    let text = std::fs::read_to_string(directory.join(format!("objects-{cluster}.json"))).ok()?;
     Some(serde_json::from_str(&text).expect("a list of objects"))
 }
 
@@ -28,17 +31,17 @@ fn info_of(object: &Object) -> Option<&'static ResourceInfo> {
     all.find(|i| &*i.gr.group == group && object["kind"] == *i.kind).map(|i| &**i)
 }
 
-/// The data of Secrets is replaced by a word there, which is no base64.
+/// The recordings replace Secret data with a placeholder that is not valid base64.
 fn is_redacted(object: &Object) -> bool {
     object["kind"] == "Secret"
 }
 
 #[test]
-fn objects_of_go_kcp_are_what_the_table_makes_of_them() {
+fn go_kcp_objects_round_trip() {
     let mut n_objects = 0;
     for cluster in CLUSTERS {
         let Some(objects) = objects(cluster) else {
-            eprintln!("skipped: ../shared/golden is not here");
+            eprintln!("skipped: ../shared/golden not found");
             return;
         };
         for object in objects.iter().filter(|o| !is_redacted(o)) {
@@ -57,12 +60,13 @@ fn check(info: &ResourceInfo, object: &Object) {
     let strategy = info.strategy.expect("every built-in has a strategy");
 
     let mut unknown = Vec::new();
-    let mut same = proto::conform(message, object, &mut unknown).expect("a Go object conforms");
-    (strategy.default)(&mut same);
-    assert_eq!((show(&same), unknown), (show(object), vec![]));
+    let mut normalized =
+        proto::conform(message, object, &mut unknown).expect("a Go object conforms");
+    (strategy.default)(&mut normalized);
+    assert_eq!((show(&normalized), unknown), (show(object), vec![]));
 
     let wire = proto::encode(message, object).expect("a Go object encodes");
-    let mut decoded = proto::decode(message, &wire).expect("what was encoded decodes");
+    let mut decoded = proto::decode(message, &wire).expect("an encoded object can be decoded");
     for key in ["kind", "apiVersion"] {
         decoded.insert(key.into(), object[key].clone());
     }
@@ -77,7 +81,7 @@ fn check(info: &ResourceInfo, object: &Object) {
             show(&fp_builtin::crd::decode_stored(&stored).expect("stored bytes")),
             show(object)
         );
-        let first: Value = serde_json::from_slice(&stored).expect("JSON");
-        assert_eq!(first["apiVersion"], "apiextensions.k8s.io/v1beta1");
+        let stored_json: Value = serde_json::from_slice(&stored).expect("JSON");
+        assert_eq!(stored_json["apiVersion"], "apiextensions.k8s.io/v1beta1");
     }
 }

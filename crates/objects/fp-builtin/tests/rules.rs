@@ -1,8 +1,8 @@
-//! Defaults, preparation and validation of each kind: objects in, messages and objects out.
+//! Tests the defaulting, preparation and validation of each kind.
 
 use expect_test::{Expect, expect};
 use fp_object::{Object, Value};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 use serde_json::json;
 
 fn strategy(group: &str, resource: &str) -> &'static Strategy {
@@ -18,7 +18,8 @@ fn lines(errors: Vec<fp_object::field::FieldError>) -> String {
     errors.iter().map(|e| format!("{e}\n")).collect()
 }
 
-/// Defaults, prepares and validates a create; prints the errors, or the object without metadata.
+/// Defaults, prepares and validates a new object. Compares `expected` with the errors, or with the
+/// resulting object if it is valid.
 fn create(group: &str, resource: &str, value: Value, expected: Expect) {
     let strategy = strategy(group, resource);
     let mut object = object(value);
@@ -31,8 +32,8 @@ fn create(group: &str, resource: &str, value: Value, expected: Expect) {
     expected.assert_eq(&serde_json::to_string(&object).expect("JSON"));
 }
 
-/// The same for an update.
-fn update(group: &str, resource: &str, sub: Sub, new: Value, old: Value, expected: Expect) {
+/// Like [`create`], but for an update.
+fn update(group: &str, resource: &str, sub: Subresource, new: Value, old: Value, expected: Expect) {
     let strategy = strategy(group, resource);
     let (mut new, old) = (object(new), object(old));
     (strategy.default)(&mut new);
@@ -48,7 +49,7 @@ fn meta(name: &str) -> Value {
     json!({"name": name, "namespace": "default", "uid": "u", "resourceVersion": "1"})
 }
 
-fn cluster(name: &str) -> Value {
+fn cluster_scoped_meta(name: &str) -> Value {
     json!({"name": name, "uid": "u", "resourceVersion": "1"})
 }
 
@@ -82,7 +83,7 @@ fn config_maps() {
     update(
         "",
         "configmaps",
-        Sub::Main,
+        Subresource::Main,
         json!({"metadata": meta("c"), "data": {"k": "2"}}),
         json!({"metadata": meta("c"), "data": {"k": "1"}, "immutable": true}),
         expect![[r#"
@@ -128,7 +129,7 @@ fn secrets() {
     update(
         "",
         "secrets",
-        Sub::Main,
+        Subresource::Main,
         json!({"metadata": meta("s"), "type": "x", "immutable": true, "data": {}}),
         json!({"metadata": meta("s"), "type": "Opaque", "immutable": true, "data": {"a": "eA=="}}),
         expect![[r#"
@@ -143,7 +144,7 @@ fn namespaces() {
     create(
         "",
         "namespaces",
-        json!({"metadata": cluster("a")}),
+        json!({"metadata": cluster_scoped_meta("a")}),
         expect![[
             r#"{"metadata":{"labels":{"kubernetes.io/metadata.name":"a"},"name":"a","resourceVersion":"1","uid":"u"},"spec":{"finalizers":["kubernetes"]},"status":{"phase":"Active"}}"#
         ]],
@@ -151,22 +152,22 @@ fn namespaces() {
     create(
         "",
         "namespaces",
-        json!({"metadata": cluster("a.b"), "spec": {"finalizers": ["mine"]}}),
+        json!({"metadata": cluster_scoped_meta("a.b"), "spec": {"finalizers": ["mine"]}}),
         expect![[r#"
             metadata.name: Invalid value: "a.b": must not contain dots
             spec.finalizers: Invalid value: "mine": name is neither a standard finalizer name nor is it fully qualified
         "#]],
     );
     let stored = json!({
-        "metadata": cluster("a"), "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"},
+        "metadata": cluster_scoped_meta("a"), "spec": {"finalizers": ["kubernetes"]}, "status": {"phase": "Active"},
     });
     let changed = json!({
-        "metadata": cluster("a"), "spec": {"finalizers": []}, "status": {"phase": "Terminating"},
+        "metadata": cluster_scoped_meta("a"), "spec": {"finalizers": []}, "status": {"phase": "Terminating"},
     });
     update(
         "",
         "namespaces",
-        Sub::Main,
+        Subresource::Main,
         changed.clone(),
         stored.clone(),
         expect![[
@@ -176,7 +177,7 @@ fn namespaces() {
     update(
         "",
         "namespaces",
-        Sub::Status,
+        Subresource::Status,
         changed.clone(),
         stored.clone(),
         expect![[r#"
@@ -186,7 +187,7 @@ fn namespaces() {
     update(
         "",
         "namespaces",
-        Sub::Other("finalize"),
+        Subresource::Other("finalize"),
         changed,
         stored,
         expect![[
@@ -234,7 +235,7 @@ fn roles() {
     create(
         RBAC,
         "clusterroles",
-        json!({"metadata": cluster("r"), "rules": null, "aggregationRule": {}}),
+        json!({"metadata": cluster_scoped_meta("r"), "rules": null, "aggregationRule": {}}),
         expect![[r#"
             aggregationRule.clusterRoleSelectors: Required value: at least one clusterRoleSelector required if aggregationRule is non-nil
         "#]],
@@ -242,7 +243,7 @@ fn roles() {
     create(
         RBAC,
         "clusterroles",
-        json!({"metadata": cluster("r"), "aggregationRule": {"clusterRoleSelectors": [
+        json!({"metadata": cluster_scoped_meta("r"), "aggregationRule": {"clusterRoleSelectors": [
             {"matchLabels": {"a": "b c"}},
         ]}}),
         expect![[r#"
@@ -270,7 +271,7 @@ fn bindings() {
         RBAC,
         "clusterrolebindings",
         json!({
-            "metadata": cluster("b"), "roleRef": {"kind": "Role", "apiGroup": "x"},
+            "metadata": cluster_scoped_meta("b"), "roleRef": {"kind": "Role", "apiGroup": "x"},
             "subjects": [
                 {"kind": "ServiceAccount", "name": "S", "apiGroup": "x"}, {"kind": "Robot"},
                 {"kind": "Group", "name": "g", "apiGroup": "x"},
@@ -292,9 +293,9 @@ fn bindings() {
     update(
         RBAC,
         "clusterrolebindings",
-        Sub::Main,
-        json!({"metadata": cluster("b"), "roleRef": role("y")}),
-        json!({"metadata": cluster("b"), "roleRef": role("x")}),
+        Subresource::Main,
+        json!({"metadata": cluster_scoped_meta("b"), "roleRef": role("y")}),
+        json!({"metadata": cluster_scoped_meta("b"), "roleRef": role("x")}),
         expect![[r#"
             roleRef: Invalid value: {"APIGroup":"rbac.authorization.k8s.io","Kind":"ClusterRole","Name":"y"}: cannot change roleRef
         "#]],
@@ -390,11 +391,11 @@ fn reviews() {
 }
 
 #[test]
-fn webhooks_get_their_defaults() {
+fn defaults_webhooks() {
     create(
         "admissionregistration.k8s.io",
         "mutatingwebhookconfigurations",
-        json!({"kind": "MutatingWebhookConfiguration", "metadata": cluster("w"), "webhooks": [
+        json!({"kind": "MutatingWebhookConfiguration", "metadata": cluster_scoped_meta("w"), "webhooks": [
             {"name": "a", "clientConfig": {"service": {"name": "s"}}, "rules": [{"operations": ["CREATE"]}]},
         ]}),
         expect![[
@@ -404,10 +405,10 @@ fn webhooks_get_their_defaults() {
 }
 
 #[test]
-fn parts_that_are_not_built() {
+fn lists_unimplemented_features() {
     let mut out = String::new();
     for info in fp_builtin::resources() {
-        if let Some(part) = info.strategy.and_then(|s| s.create_not_built) {
+        if let Some(part) = info.strategy.and_then(|s| s.create_unimplemented) {
             out.push_str(&format!("{}: {part}\n", info.gr));
         }
     }

@@ -1,14 +1,16 @@
-//! Prints questions for `tests/tools/celoracle expr`: expressions of all kinds, most of them well
-//! typed. `cargo run -p fp-cel --example questions -- <seed> <n>`.
+//! Generates random expressions, most of them well typed, as input for `tests/tools/celoracle
+//! expr`.
+//!
+//! Usage: `cargo run -p fp-cel --example questions -- <seed> <n>`.
 
 #[path = "../tests/shared/usual.rs"]
 mod usual;
 
 use serde_json::json;
 
-use usual::usual;
+use usual::standard_variables;
 
-/// `splitmix64`: a few lines, and the same numbers everywhere.
+/// The `splitmix64` generator, which is tiny and produces the same sequence on every platform.
 struct Random(u64);
 
 impl Random {
@@ -30,7 +32,7 @@ impl Random {
 }
 
 #[derive(Clone, Copy)]
-enum Of {
+enum ExprType {
     Bool,
     Int,
     Uint,
@@ -46,20 +48,20 @@ enum Of {
     OptionalInt,
 }
 
-const ALL: [Of; 13] = [
-    Of::Bool,
-    Of::Int,
-    Of::Uint,
-    Of::Double,
-    Of::String,
-    Of::Bytes,
-    Of::Duration,
-    Of::Timestamp,
-    Of::Ints,
-    Of::Strings,
-    Of::Map,
-    Of::Any,
-    Of::OptionalInt,
+const ALL_TYPES: [ExprType; 13] = [
+    ExprType::Bool,
+    ExprType::Int,
+    ExprType::Uint,
+    ExprType::Double,
+    ExprType::String,
+    ExprType::Bytes,
+    ExprType::Duration,
+    ExprType::Timestamp,
+    ExprType::Ints,
+    ExprType::Strings,
+    ExprType::Map,
+    ExprType::Any,
+    ExprType::OptionalInt,
 ];
 
 struct Generator {
@@ -67,11 +69,12 @@ struct Generator {
     n_vars: usize,
 }
 
-/// A form of an expression: `B I U D S Y R T L M A O` stand for expressions of the types, `N` for a
-/// list of strings, `#` for a new variable and `@i`, `@s` for uses of it as integer and string.
-fn forms(of: Of) -> &'static [&'static str] {
-    match of {
-        Of::Bool => &[
+/// Returns the expression templates for a type. `B I U D S Y R T L N M A O` are placeholders for
+/// subexpressions, in the order of [`ExprType`]. `#` and `$` are new variables, and `@i` and `@s`
+/// use `#` as an integer or a string.
+fn templates(ty: ExprType) -> &'static [&'static str] {
+    match ty {
+        ExprType::Bool => &[
             "true",
             "false",
             "b",
@@ -128,7 +131,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "(O == O)",
             "x.l.all(#, # > 0)",
         ],
-        Of::Int => &[
+        ExprType::Int => &[
             "0",
             "1",
             "-1",
@@ -176,7 +179,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "L[?I].orValue(I)",
             "m[?S].orValue(I)",
         ],
-        Of::Uint => &[
+        ExprType::Uint => &[
             "0u",
             "1u",
             "42u",
@@ -189,7 +192,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "(U % U)",
             "uint('7')",
         ],
-        Of::Double => &[
+        ExprType::Double => &[
             "0.0",
             "1.5",
             "-2.25",
@@ -205,7 +208,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "-D",
             "double(S)",
         ],
-        Of::String => &[
+        ExprType::String => &[
             "''",
             "'a'",
             "'ab'",
@@ -235,8 +238,8 @@ fn forms(of: Of) -> &'static [&'static str] {
             "N.map(#, @s + S)[0]",
             "x.s",
         ],
-        Of::Bytes => &["b''", "b'abc'", "bytes(S)", "(Y + Y)", "b'\\x01\\xff'"],
-        Of::Duration => &[
+        ExprType::Bytes => &["b''", "b'abc'", "bytes(S)", "(Y + Y)", "b'\\x01\\xff'"],
+        ExprType::Duration => &[
             "duration('1h')",
             "duration('1.5s')",
             "duration('-3m')",
@@ -245,14 +248,14 @@ fn forms(of: Of) -> &'static [&'static str] {
             "(T - T)",
             "duration(S)",
         ],
-        Of::Timestamp => &[
+        ExprType::Timestamp => &[
             "timestamp('2024-02-29T12:30:45.123Z')",
             "timestamp('1999-12-31T23:59:59+01:00')",
             "(T + R)",
             "(T - R)",
             "timestamp(I)",
         ],
-        Of::Ints => &[
+        ExprType::Ints => &[
             "[]",
             "[1]",
             "[1, 2, 3]",
@@ -276,7 +279,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "lists.range(I)",
             "L.sortBy(#, -@i)",
         ],
-        Of::Strings => &[
+        ExprType::Strings => &[
             "['a']",
             "['a', 'b']",
             "[S, S]",
@@ -288,7 +291,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "S.split(S)",
             "L.map(#, string(@i))",
         ],
-        Of::Map => &[
+        ExprType::Map => &[
             "{}",
             "{'a': 1}",
             "{S: I}",
@@ -300,7 +303,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "L.transformMapEntry(#, $, {string(@i): $})",
             "M.transformMap(#, $, $ + I)",
         ],
-        Of::Any => &[
+        ExprType::Any => &[
             "dyn(I)",
             "dyn(S)",
             "dyn(L)",
@@ -315,7 +318,7 @@ fn forms(of: Of) -> &'static [&'static str] {
             "x[S]",
             "(B ? x : x.a)",
         ],
-        Of::OptionalInt => &[
+        ExprType::OptionalInt => &[
             "optional.of(I)",
             "optional.none()",
             "m.?a",
@@ -332,23 +335,27 @@ fn forms(of: Of) -> &'static [&'static str] {
     }
 }
 
-/// Whether a form has no places for other expressions.
-fn is_leaf(form: &str) -> bool {
-    let unquoted = form.split('\'').step_by(2);
+/// Returns whether a template has no subexpression placeholders.
+fn is_leaf(template: &str) -> bool {
+    let unquoted = template.split('\'').step_by(2);
     unquoted.flat_map(str::chars).all(|c| !"BIUDSYRTLMAON".contains(c))
 }
 
 impl Generator {
-    fn expr(&mut self, of: Of, depth: usize) -> String {
-        // Now and then something of another type.
-        let of = if self.random.below(60) == 0 { ALL[self.random.below(ALL.len())] } else { of };
-        let all = forms(of);
-        let leaves: Vec<&str> = all.iter().copied().filter(|form| is_leaf(form)).collect();
-        let form = if depth == 0 { self.random.pick(&leaves) } else { self.random.pick(all) };
+    fn expr(&mut self, ty: ExprType, depth: usize) -> String {
+        // Occasionally use the wrong type.
+        let ty = if self.random.below(60) == 0 {
+            ALL_TYPES[self.random.below(ALL_TYPES.len())]
+        } else {
+            ty
+        };
+        let all = templates(ty);
+        let leaves: Vec<&str> = all.iter().copied().filter(|template| is_leaf(template)).collect();
+        let template = if depth == 0 { self.random.pick(&leaves) } else { self.random.pick(all) };
         let n = self.n_vars;
         self.n_vars += 2;
         let mut out = String::new();
-        let mut chars = form.chars().peekable();
+        let mut chars = template.chars().peekable();
         let mut quoted = false;
         while let Some(c) = chars.next() {
             let inner = match c {
@@ -357,25 +364,25 @@ impl Generator {
                     None
                 }
                 _ if quoted => None,
-                'B' => Some(Of::Bool),
-                'I' => Some(Of::Int),
-                'U' => Some(Of::Uint),
-                'D' => Some(Of::Double),
-                'S' => Some(Of::String),
-                'Y' => Some(Of::Bytes),
-                'R' => Some(Of::Duration),
-                'T' => Some(Of::Timestamp),
-                'L' => Some(Of::Ints),
-                'N' => Some(Of::Strings),
-                'M' => Some(Of::Map),
-                'A' => Some(Of::Any),
-                'O' => Some(Of::OptionalInt),
+                'B' => Some(ExprType::Bool),
+                'I' => Some(ExprType::Int),
+                'U' => Some(ExprType::Uint),
+                'D' => Some(ExprType::Double),
+                'S' => Some(ExprType::String),
+                'Y' => Some(ExprType::Bytes),
+                'R' => Some(ExprType::Duration),
+                'T' => Some(ExprType::Timestamp),
+                'L' => Some(ExprType::Ints),
+                'N' => Some(ExprType::Strings),
+                'M' => Some(ExprType::Map),
+                'A' => Some(ExprType::Any),
+                'O' => Some(ExprType::OptionalInt),
                 _ => None,
             };
-            // Capitals within a name are no places.
-            let named = out.ends_with(|p: char| p.is_ascii_alphanumeric());
+            // A capital letter inside an identifier is not a placeholder.
+            let in_identifier = out.ends_with(|p: char| p.is_ascii_alphanumeric());
             match (inner, c) {
-                (Some(of), _) if !named => out.push_str(&self.expr(of, depth - 1)),
+                (Some(ty), _) if !in_identifier => out.push_str(&self.expr(ty, depth - 1)),
                 (_, '#') => out.push_str(&format!("v{n}")),
                 (_, '$') => out.push_str(&format!("v{}", n + 1)),
                 (_, '@') if !quoted => {
@@ -393,12 +400,12 @@ fn main() {
     let args: Vec<u64> = std::env::args().skip(1).filter_map(|arg| arg.parse().ok()).collect();
     let [seed, n] = args[..] else { panic!("usage: questions <seed> <n>") };
     let mut generator = Generator { random: Random(seed), n_vars: 0 };
-    let (types, values) = usual();
+    let (types, values) = standard_variables();
     for _ in 0..n {
-        let of = ALL[generator.random.below(ALL.len())];
+        let ty = ALL_TYPES[generator.random.below(ALL_TYPES.len())];
         let depth = 1 + generator.random.below(4);
         generator.n_vars = 0;
-        let expr = generator.expr(of, depth);
+        let expr = generator.expr(ty, depth);
         println!("{}", json!({ "expr": expr, "types": types, "values": values }));
     }
 }

@@ -1,6 +1,6 @@
-//! The type checker (`cel-go/checker`): every node gets a type, every name what it refers to.
+//! The type checker (`cel-go/checker`). It assigns a type to every node and resolves every name.
 //!
-//! Deliberately absent: messages of protocol buffers; no type of one can be made.
+//! Protocol buffer messages are not supported.
 
 mod calls;
 mod checked;
@@ -12,24 +12,24 @@ use std::sync::Arc;
 
 use fp_go::regexp::Patterns;
 
-pub use self::checked::{Callee, Checked, Ref, Variable};
+pub use self::checked::{Callee, CheckedAst, Ref, Variable};
 use self::unify::Mapping;
 use crate::issue::Issues;
 use crate::library::Library;
-use crate::syntax::ast::{Ast, Comprehension, Id, Kind, Literal};
+use crate::syntax::ast::{Ast, Comprehension, ExprKind, Id, Literal};
 use crate::types::Type;
 
-/// Nodes of one type; what is larger is refused. Types of a few nested literals can be larger than
-/// any memory.
+/// The maximum number of nodes in a type. Without a limit, a few nested literals could produce a
+/// type that exhausts memory.
 const TYPE_NODES_MAX: usize = 1_000;
 
-/// Checks a tree with the functions of a library and variables of the caller.
+/// Type-checks an AST against a function library and the caller's variables.
 pub fn check(
     ast: Ast,
     library: &'static Library,
     variables: &[Variable],
     patterns: &Patterns,
-) -> Result<Checked, Issues> {
+) -> Result<CheckedAst, Issues> {
     let n = ast.len();
     let root = ast.root;
     let mut checker = Checker {
@@ -40,25 +40,25 @@ pub fn check(
         refs: vec![Ref::None; n],
         mapping: Mapping::default(),
         scopes: Vec::new(),
-        n_slots: 0,
+        n_registers: 0,
         issues: Issues::default(),
     };
-    checker.node(root);
-    let Checker { mut types, refs, mapping, n_slots, mut issues, .. } = checker;
+    checker.check_node(root);
+    let Checker { mut types, refs, mapping, n_registers: n_slots, mut issues, .. } = checker;
     for ty in &mut types {
         *ty = mapping.substitute(ty, true);
     }
     if mapping.is_exhausted() {
         issues.push(None, "types are too large");
     }
-    let checked = Checked { ast, types, refs, n_slots };
+    let checked = CheckedAst { ast, types, refs, n_registers: n_slots };
     if issues.is_empty() {
         literals::validate(&checked, patterns, &mut issues);
     }
     if issues.is_empty() { Ok(checked) } else { Err(issues) }
 }
 
-/// A variable of a comprehension.
+/// A comprehension variable.
 struct Local {
     name: Arc<str>,
     ty: Type,
@@ -71,9 +71,9 @@ struct Checker<'c> {
     types: Vec<Type>,
     refs: Vec<Ref>,
     mapping: Mapping,
-    /// Slots in use, innermost last.
+    /// The comprehension variables in scope, innermost last. The index is the variable's register.
     scopes: Vec<Local>,
-    n_slots: usize,
+    n_registers: usize,
     issues: Issues,
 }
 
@@ -82,7 +82,7 @@ impl Checker<'_> {
         self.types[id.0 as usize].clone()
     }
 
-    fn set(&mut self, id: Id, ty: Type) {
+    fn set_type(&mut self, id: Id, ty: Type) {
         let mut left = TYPE_NODES_MAX;
         let ty = if ty.fits(&mut left) {
             ty
@@ -93,69 +93,71 @@ impl Checker<'_> {
         self.types[id.0 as usize] = ty;
     }
 
-    fn refer(&mut self, id: Id, to: Ref) {
+    fn set_ref(&mut self, id: Id, to: Ref) {
         self.refs[id.0 as usize] = to;
     }
 
     fn error(&mut self, id: Id, message: impl Into<String>) {
-        self.issues.push(Some(self.ast.node(id).at), message);
+        self.issues.push(Some(self.ast.node(id).offset), message);
     }
 
-    fn undeclared(&mut self, id: Id, name: &str) {
+    fn report_undeclared(&mut self, id: Id, name: &str) {
         self.error(id, format!("undeclared reference to '{name}' (in container '')"));
-        self.set(id, Type::Error);
+        self.set_type(id, Type::Error);
     }
 
-    fn mismatch(&mut self, id: Id, expected: &Type, found: &Type) {
+    fn report_mismatch(&mut self, id: Id, expected: &Type, found: &Type) {
         self.error(id, format!("expected type '{expected}' but found '{found}'"));
     }
 
-    fn node(&mut self, id: Id) {
+    fn check_node(&mut self, id: Id) {
         let ast = self.ast;
         match ast.kind(id) {
-            Kind::Literal(literal) => self.set(id, literal_type(literal)),
-            Kind::Ident(name) => self.ident(id, name),
-            Kind::Select { operand, field, test_only } => {
-                self.select(id, *operand, field, *test_only);
+            ExprKind::Literal(literal) => self.set_type(id, literal_type(literal)),
+            ExprKind::Ident(name) => self.check_ident(id, name),
+            ExprKind::Select { operand, field, test_only } => {
+                self.check_select(id, *operand, field, *test_only);
             }
-            Kind::Call { function, target, args } => self.call(id, function, *target, args),
-            Kind::List { items } => {
+            ExprKind::Call { function, target, args } => {
+                self.check_call(id, function, *target, args)
+            }
+            ExprKind::List { items } => {
                 let mut all = None;
                 for item in items {
-                    self.node(item.value);
-                    let ty = self.element(item.value, item.optional);
+                    self.check_node(item.value);
+                    let ty = self.element_type(item.value, item.optional);
                     all = Some(self.join(all, ty));
                 }
                 let item = all.unwrap_or_else(|| self.mapping.fresh());
-                self.set(id, Type::list(item));
+                self.set_type(id, Type::list(item));
             }
-            Kind::Map { entries } => {
+            ExprKind::Map { entries } => {
                 let (mut keys, mut values) = (None, None);
                 for entry in entries {
-                    self.node(entry.key);
+                    self.check_node(entry.key);
                     let key = self.ty(entry.key);
                     keys = Some(self.join(keys, key));
-                    self.node(entry.value);
-                    let value = self.element(entry.value, entry.optional);
+                    self.check_node(entry.value);
+                    let value = self.element_type(entry.value, entry.optional);
                     values = Some(self.join(values, value));
                 }
                 let key = keys.unwrap_or_else(|| self.mapping.fresh());
                 let value = values.unwrap_or_else(|| self.mapping.fresh());
-                self.set(id, Type::map(key, value));
+                self.set_type(id, Type::map(key, value));
             }
-            Kind::Struct { name, .. } => self.undeclared(id, name),
-            Kind::Comprehension(comprehension) => self.comprehension(id, comprehension),
+            ExprKind::Struct { name, .. } => self.report_undeclared(id, name),
+            ExprKind::Comprehension(comprehension) => self.check_comprehension(id, comprehension),
         }
     }
 
-    /// What an element of a list or map adds to it: of an optional one, what is in it.
-    fn element(&mut self, id: Id, optional: bool) -> Type {
+    /// Returns the type of a list or map element, unwrapped if the element is marked as optional.
+    fn element_type(&mut self, id: Id, optional: bool) -> Type {
         let ty = self.ty(id);
         match &ty {
             Type::Optional(inner) if optional => (**inner).clone(),
             Type::Dyn => ty,
             _ if optional => {
-                self.mismatch(id, &Type::optional(ty.clone()), &ty);
+                self.report_mismatch(id, &Type::optional(ty.clone()), &ty);
                 ty
             }
             _ => ty,
@@ -167,16 +169,17 @@ impl Checker<'_> {
         if self.mapping.assignable(&previous, &current) {
             return unify::most_general(&previous, &current);
         }
-        // Members that differ are refused once all types are known, but for those of `format`.
+        // Mixed element types are rejected later, once all types are known, except in the arguments
+        // of `format`.
         Type::Dyn
     }
 
-    fn local(&self, name: &str) -> Option<usize> {
+    fn lookup_local(&self, name: &str) -> Option<usize> {
         self.scopes.iter().rposition(|local| *local.name == *name)
     }
 
-    /// A variable of the caller or a type, by its full name.
-    fn global(&self, name: &str) -> Option<(Type, Ref)> {
+    /// Looks up a caller-provided variable or a type by its qualified name.
+    fn lookup_global(&self, name: &str) -> Option<(Type, Ref)> {
         let name = name.strip_prefix('.').unwrap_or(name);
         if let Some(at) = self.variables.iter().position(|v| v.name == name) {
             return Some((self.variables[at].ty.clone(), Ref::Global(at)));
@@ -185,43 +188,43 @@ impl Checker<'_> {
         Some((Type::Type(Some(Arc::new(ty.clone()))), Ref::Type(ty)))
     }
 
-    fn ident(&mut self, id: Id, name: &str) {
-        let found = match self.local(name) {
-            Some(slot) => Some((self.scopes[slot].ty.clone(), Ref::Local(slot))),
-            None => self.global(name),
+    fn check_ident(&mut self, id: Id, name: &str) {
+        let found = match self.lookup_local(name) {
+            Some(register) => Some((self.scopes[register].ty.clone(), Ref::Local(register))),
+            None => self.lookup_global(name),
         };
-        let Some((ty, reference)) = found else { return self.undeclared(id, name) };
-        self.set(id, ty);
-        self.refer(id, reference);
+        let Some((ty, reference)) = found else { return self.report_undeclared(id, name) };
+        self.set_type(id, ty);
+        self.set_ref(id, reference);
     }
 
-    fn select(&mut self, id: Id, operand: Id, field: &str, test_only: bool) {
+    fn check_select(&mut self, id: Id, operand: Id, field: &str, test_only: bool) {
         if !test_only
-            && let Some((first, full)) = self.qualified(id)
-            && (first.starts_with('.') || self.local(&first).is_none())
-            && let Some((ty, reference)) = self.global(&full)
+            && let Some((first, full)) = self.qualified_name(id)
+            && (first.starts_with('.') || self.lookup_local(&first).is_none())
+            && let Some((ty, reference)) = self.lookup_global(&full)
         {
-            self.set(id, ty);
-            self.refer(id, reference);
+            self.set_type(id, ty);
+            self.set_ref(id, reference);
             return;
         }
-        let ty = self.field(id, operand, field, false);
+        let ty = self.check_field(id, operand, field, false);
         let ty = if test_only { Type::Bool } else { ty };
         let ty = self.mapping.substitute(&ty, false);
-        self.set(id, ty);
+        self.set_type(id, ty);
     }
 
-    /// The first name and all names of a chain of selections, joined by dots.
-    fn qualified(&self, id: Id) -> Option<(Arc<str>, String)> {
+    /// Returns the first identifier and the full dotted name of a chain of selections.
+    fn qualified_name(&self, id: Id) -> Option<(Arc<str>, String)> {
         let mut names = Vec::new();
         let mut at = id;
         let first = loop {
             match self.ast.kind(at) {
-                Kind::Select { operand, field, test_only: false } => {
+                ExprKind::Select { operand, field, test_only: false } => {
                     names.push(field.clone());
                     at = *operand;
                 }
-                Kind::Ident(name) => break name.clone(),
+                ExprKind::Ident(name) => break name.clone(),
                 _ => return None,
             }
         };
@@ -233,9 +236,9 @@ impl Checker<'_> {
         Some((first, full))
     }
 
-    /// The type of a field of the operand, which is checked here.
-    fn field(&mut self, id: Id, operand: Id, field: &str, optional: bool) -> Type {
-        self.node(operand);
+    /// Checks `operand` and returns the type of its field.
+    fn check_field(&mut self, id: Id, operand: Id, field: &str, optional: bool) -> Type {
+        self.check_node(operand);
         let operand = self.mapping.substitute(&self.ty(operand), false);
         let (target, was_optional) = match &operand {
             Type::Optional(inner) => ((**inner).clone(), true),
@@ -243,7 +246,7 @@ impl Checker<'_> {
         };
         let found = match &target {
             Type::Map(pair) => pair.1.clone(),
-            Type::Object(object) => match object.selected(field) {
+            Type::Object(object) => match object.resolve_selection(field) {
                 Some(field) => field.decl.ty(),
                 None => {
                     self.error(id, format!("undefined field '{field}'"));
@@ -267,18 +270,18 @@ impl Checker<'_> {
         if was_optional || optional { Type::optional(found) } else { found }
     }
 
-    fn enter(&mut self, name: &Arc<str>, ty: Type) {
+    fn push_local(&mut self, name: &Arc<str>, ty: Type) {
         self.scopes.push(Local { name: name.clone(), ty });
-        self.n_slots = self.n_slots.max(self.scopes.len());
+        self.n_registers = self.n_registers.max(self.scopes.len());
     }
 
-    fn comprehension(&mut self, id: Id, c: &Comprehension) {
-        self.node(c.range);
-        self.node(c.init);
+    fn check_comprehension(&mut self, id: Id, c: &Comprehension) {
+        self.check_node(c.range);
+        self.check_node(c.init);
         let range = self.mapping.substitute(&self.ty(c.range), false);
         let accumulator = self.ty(c.init);
         let depth = self.scopes.len();
-        self.enter(&c.accumulator, accumulator.clone());
+        self.push_local(&c.accumulator, accumulator.clone());
         let (var, var2) = match &range {
             Type::List(item) if c.var2.is_some() => (Type::Int, (**item).clone()),
             Type::List(item) => ((**item).clone(), Type::Error),
@@ -288,31 +291,31 @@ impl Checker<'_> {
                 (Type::Dyn, Type::Dyn)
             }
             _ => {
-                let why = "cannot be range of a comprehension (must be list, map, or dynamic)";
-                self.error(c.range, format!("expression of type '{range}' {why}"));
+                let reason = "cannot be range of a comprehension (must be list, map, or dynamic)";
+                self.error(c.range, format!("expression of type '{range}' {reason}"));
                 (Type::Error, Type::Error)
             }
         };
-        self.enter(&c.var, var);
+        self.push_local(&c.var, var);
         if let Some(name) = &c.var2 {
-            self.enter(name, var2);
+            self.push_local(name, var2);
         }
-        self.node(c.condition);
+        self.check_node(c.condition);
         self.expect(c.condition, &Type::Bool);
-        self.node(c.step);
+        self.check_node(c.step);
         self.expect(c.step, &accumulator);
         self.scopes.truncate(depth + 1);
-        self.node(c.result);
+        self.check_node(c.result);
         self.scopes.truncate(depth);
         let ty = self.mapping.substitute(&self.ty(c.result), false);
-        self.refer(id, Ref::Local(depth));
-        self.set(id, ty);
+        self.set_ref(id, Ref::Local(depth));
+        self.set_type(id, ty);
     }
 
     fn expect(&mut self, id: Id, expected: &Type) {
         let found = self.ty(id);
         if !self.mapping.assignable(expected, &found) {
-            self.mismatch(id, expected, &found);
+            self.report_mismatch(id, expected, &found);
         }
     }
 }
@@ -329,7 +332,7 @@ fn literal_type(literal: &Literal) -> Type {
     }
 }
 
-/// The types that have a name in expressions.
+/// Looks up a type by the name that expressions use for it.
 fn named_type(name: &str) -> Option<Type> {
     Some(match name {
         "bool" => Type::Bool,

@@ -1,8 +1,9 @@
-//! Units of cost and size, and what a function library says about them.
+//! Cost constants, and the types that function libraries use to declare their costs.
 //!
-//! Rules: `cel-go/checker/cost.go`, `common/cost.go`, `apiserver/pkg/cel/library/cost.go`.
+//! The rules follow `cel-go/checker/cost.go`, `common/cost.go` and
+//! `apiserver/pkg/cel/library/cost.go`.
 
-use crate::decl::{Decl, Kind};
+use crate::decl::{Decl, DeclKind};
 use crate::types::Type;
 use crate::value::Val;
 
@@ -10,12 +11,13 @@ pub const LIST_CREATE: u64 = 10;
 pub const MAP_CREATE: u64 = 30;
 pub const STRUCT_CREATE: u64 = 40;
 pub const SELECT_AND_IDENT: u64 = 1;
-/// Of the length of a string that is walked once.
+/// The cost per character of traversing a string once.
 pub const STRING_TRAVERSAL: f64 = 0.1;
-/// Of the length of a regular expression, for one unit of the string's cost.
+/// The cost per character of a regular expression. It is multiplied by the cost of traversing the
+/// input.
 pub const REGEX_LENGTH: f64 = 0.25;
 
-/// A range, of sizes or of costs; arithmetic stays at `u64::MAX`.
+/// A range of sizes or costs. Arithmetic saturates at `u64::MAX`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
     pub min: u64,
@@ -45,10 +47,10 @@ impl Range {
         Self { min: self.min.saturating_mul(other.min), max: self.max.saturating_mul(other.max) }
     }
 
-    /// Rounded up.
+    /// Multiplies both bounds by `by`, rounding up.
     #[must_use]
-    pub fn factor(self, by: f64) -> Self {
-        Self { min: factor(self.min, by), max: factor(self.max, by) }
+    pub fn scale(self, by: f64) -> Self {
+        Self { min: scale(self.min, by), max: scale(self.max, by) }
     }
 
     #[must_use]
@@ -57,17 +59,17 @@ impl Range {
     }
 }
 
-/// `size` times a factor, rounded up.
-pub fn factor(size: u64, by: f64) -> u64 {
-    // A float to integer cast saturates, as Go's function does by hand.
+/// Multiplies `size` by `by`, rounding up.
+pub fn scale(size: u64, by: f64) -> u64 {
+    // The cast saturates, which matches the explicit check in cel-go.
     (size as f64 * by).ceil() as u64
 }
 
-/// The estimate of one call, without its arguments.
+/// The estimated cost of a call, excluding the cost of its arguments.
 #[derive(Clone, Copy, Debug)]
 pub struct CallEstimate {
     pub cost: Range,
-    /// Of a result that is a list, map, string or bytes.
+    /// The size of the result, if it is a list, map, string or bytes.
     pub result_size: Option<Range>,
 }
 
@@ -77,78 +79,81 @@ impl From<Range> for CallEstimate {
     }
 }
 
-/// Where a value stands in the declared schema.
+/// The position of a value in the declared schema.
 #[derive(Clone, Copy, Debug)]
-pub enum At<'d> {
+pub enum SchemaPos<'d> {
     Decl(&'d Decl),
-    /// The key of a map, whose size Kubernetes takes to be zero.
+    /// A map key. Kubernetes estimates its size as zero.
     Key,
-    /// Nowhere: the schema does not know the place.
-    Lost,
+    /// A position that the schema does not describe.
+    Unknown,
 }
 
-impl<'d> At<'d> {
+impl<'d> SchemaPos<'d> {
     pub fn items(self) -> Self {
         match self {
-            Self::Decl(Decl { kind: Kind::List(_, Some(d)) | Kind::Map(d), .. }) => Self::Decl(d),
-            _ => Self::Lost,
+            Self::Decl(Decl { kind: DeclKind::List(_, Some(d)) | DeclKind::Map(d), .. }) => {
+                Self::Decl(d)
+            }
+            _ => Self::Unknown,
         }
     }
 
     pub fn keys(self) -> Self {
         match self {
-            Self::Decl(Decl { kind: Kind::Map(_), .. }) => Self::Key,
-            _ => Self::Lost,
+            Self::Decl(Decl { kind: DeclKind::Map(_), .. }) => Self::Key,
+            _ => Self::Unknown,
         }
     }
 
     pub fn field(self, name: &str) -> Self {
         match self {
-            Self::Decl(Decl { kind: Kind::Object(object), .. }) => {
-                object.escaped(name).map_or(Self::Lost, |f| Self::Decl(&f.decl))
+            Self::Decl(Decl { kind: DeclKind::Object(object), .. }) => {
+                object.by_escaped_name(name).map_or(Self::Unknown, |f| Self::Decl(&f.decl))
             }
-            _ => Self::Lost,
+            _ => Self::Unknown,
         }
     }
 
-    /// The size that the schema allows.
+    /// Returns the range of sizes that the schema allows.
     pub fn size(self) -> Option<Range> {
         match self {
             Self::Decl(decl) => Some(Range::new(0, decl.max_elements)),
             Self::Key => Some(Range::ZERO),
-            Self::Lost => None,
+            Self::Unknown => None,
         }
     }
 }
 
-/// An argument as an estimate sees it.
+/// The information about an argument that is available for cost estimation.
 #[derive(Clone, Debug)]
 pub struct Node<'d> {
-    /// `None`: the value does not come from a declared variable.
-    pub at: Option<At<'d>>,
+    /// The position in the schema, or `None` if the value does not come from a declared variable.
+    pub pos: Option<SchemaPos<'d>>,
     pub ty: Type,
-    /// Known from the expression itself.
+    /// The size, if it can be derived from the expression.
     pub computed_size: Option<Range>,
-    /// The literal integer that the argument is.
+    /// The value, if the argument is an integer literal.
     pub literal_int: Option<i64>,
 }
 
 impl<'d> Node<'d> {
     pub fn size(&self) -> Range {
-        self.computed_size.or_else(|| self.at.and_then(At::size)).unwrap_or(Range::UNKNOWN)
+        self.computed_size.or_else(|| self.pos.and_then(SchemaPos::size)).unwrap_or(Range::UNKNOWN)
     }
 
-    /// The items of a list, or whatever else has a type parameter.
+    /// Returns a node for the items of a list or, more generally, for the first type parameter.
     pub fn element(&self) -> Option<Node<'d>> {
         let ty = (*self.ty.params().first()?).clone();
-        let at = self.at.map(At::items);
-        Some(Node { at, ty, computed_size: None, literal_int: None })
+        let pos = self.pos.map(SchemaPos::items);
+        Some(Node { pos, ty, computed_size: None, literal_int: None })
     }
 }
 
-/// Estimates a call from its arguments, the target of a member call first. `None`: by the rules of
-/// the language, which is 1 if they say nothing.
+/// Estimates the cost of a call from its arguments. The target of a member call comes first. `None`
+/// selects the default cost of 1.
 pub type Estimate = fn(&[Node<'_>]) -> Option<CallEstimate>;
 
-/// The cost of a call that was made, from arguments and result. `None` as for [`Estimate`].
+/// Computes the actual cost of a call from its arguments and result. `None` selects the default
+/// cost of 1.
 pub type RuntimeCost = fn(&[Val<'_>], Option<&Val<'_>>) -> Option<u64>;

@@ -1,14 +1,16 @@
-//! What a schema says about a value: its type, how a stored one is read, and how large it may be.
+//! Declarations derived from a schema: a value's type, how to read it from JSON, and its maximum
+//! size.
 //!
-//! Kubernetes keeps two trees for this, `DeclType` for the checker and the schema for the values
-//! (`apiserver/pkg/cel/common`); here a field of an object says whether the checker sees it.
+//! Kubernetes uses two trees for this, `DeclType` for the checker and the schema for values
+//! (`apiserver/pkg/cel/common`). We use one tree, in which each field records whether it is visible
+//! to the checker.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::syntax::RESERVED;
 
-/// Words that no expression may use as a name.
+/// Returns whether `name` is a reserved word.
 fn is_reserved(name: &str) -> bool {
     matches!(name, "true" | "false" | "null" | "in") || RESERVED.contains(&name)
 }
@@ -16,101 +18,101 @@ fn is_reserved(name: &str) -> bool {
 /// A declared type.
 #[derive(Debug)]
 pub struct Decl {
-    pub kind: Kind,
+    pub kind: DeclKind,
     pub nullable: bool,
-    /// The most items, entries, characters or bytes a value has; 0 where it has none.
+    /// The maximum number of items, entries, characters or bytes, or 0 for types without a size.
     pub max_elements: u64,
-    /// The least bytes that a value takes in JSON.
+    /// The minimum size of the value in JSON.
     pub min_bytes: u64,
 }
 
 #[derive(Debug)]
-pub enum Kind {
-    /// Read as the JSON value is: no schema.
+pub enum DeclKind {
+    /// Any JSON value, without a schema.
     Any,
     /// `x-kubernetes-int-or-string`.
     IntOrString,
     /// `x-kubernetes-preserve-unknown-fields` without a type: hidden from expressions.
     Unknown,
-    /// A schema that no value has a reading for, by its type's name.
+    /// A schema with an unsupported type, whose name is stored here. Reading a value fails.
     Unreadable(Box<str>),
     Bool,
     Int,
     Double,
     String,
-    /// Base64.
+    /// A base64-encoded string.
     Bytes,
     Duration,
     Date,
     DateTime,
-    /// `None`: an array without a schema of its items.
+    /// An array. The item declaration is `None` if the schema has no `items`.
     List(ListKind, Option<Arc<Decl>>),
-    /// String to value.
+    /// A map with string keys and values of the given type.
     Map(Arc<Decl>),
     Object(Arc<ObjectDecl>),
 }
 
-/// `x-kubernetes-list-type`, by which lists are compared and added.
+/// The `x-kubernetes-list-type`, which determines how lists are compared and concatenated.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ListKind {
     Atomic,
     Set,
-    /// The names of the keys, as they are stored.
+    /// Holds the unescaped names of the key fields.
     Map(Arc<[Box<str>]>),
 }
 
 #[derive(Debug)]
 pub struct ObjectDecl {
-    /// Shown in messages.
+    /// The type name for error messages.
     pub name: Box<str>,
     /// Sorted by name.
     pub fields: Box<[Field]>,
-    /// It has properties; without, members are neither found nor listed.
+    /// Whether the schema has `properties`. If not, members can be neither selected nor listed.
     pub has_properties: bool,
 }
 
 #[derive(Debug)]
 pub struct Field {
-    /// As stored.
+    /// The name in JSON.
     pub name: Box<str>,
-    /// As expressions write it; `None` when no expression can, or the type is hidden.
+    /// The name in expressions, or `None` if the name cannot be escaped or the field's type is
+    /// hidden.
     pub escaped: Option<Box<str>>,
     pub decl: Arc<Decl>,
 }
 
 impl ObjectDecl {
-    /// The field that is stored under this name.
-    pub fn stored(&self, name: &str) -> Option<&Field> {
-        let at = self.fields.binary_search_by(|f| (*f.name).cmp(name)).ok()?;
-        Some(&self.fields[at])
+    /// Looks up a field by its JSON name.
+    pub fn by_json_name(&self, name: &str) -> Option<&Field> {
+        let index = self.fields.binary_search_by(|f| (*f.name).cmp(name)).ok()?;
+        Some(&self.fields[index])
     }
 
-    /// The field that the checker knows under this name.
-    pub fn escaped(&self, name: &str) -> Option<&Field> {
-        let field = self.written(name)?;
+    /// Looks up a field that is visible to the checker by its exact escaped name.
+    pub fn by_escaped_name(&self, name: &str) -> Option<&Field> {
+        let field = self.runtime_field(name)?;
         (field.escaped.as_deref() == Some(name)).then_some(field)
     }
 
-    /// The field that the checker takes a selection to mean: of a reserved word also the one that
-    /// should be written escaped.
-    pub fn selected(&self, name: &str) -> Option<&Field> {
-        let reserved = || is_reserved(name).then(|| self.stored(name)).flatten();
-        self.escaped(name).or_else(reserved).filter(|field| field.escaped.is_some())
+    /// Resolves a field selection for the checker. A reserved word also matches without escaping.
+    pub fn resolve_selection(&self, name: &str) -> Option<&Field> {
+        let reserved = || is_reserved(name).then(|| self.by_json_name(name)).flatten();
+        self.by_escaped_name(name).or_else(reserved).filter(|field| field.escaped.is_some())
     }
 
-    /// The field that a value has under this name, as an expression writes it.
-    pub fn written(&self, name: &str) -> Option<&Field> {
-        self.stored(&unescape(name)?)
+    /// Looks up a field at run time by unescaping `name`. This also finds hidden fields.
+    pub fn runtime_field(&self, name: &str) -> Option<&Field> {
+        self.by_json_name(&unescape(name)?)
     }
 }
 
 impl Decl {
-    pub fn new(kind: Kind) -> Self {
+    pub fn new(kind: DeclKind) -> Self {
         Self { kind, nullable: false, max_elements: 0, min_bytes: 1 }
     }
 }
 
-/// The name of a field as expressions write it; `None`: they cannot
+/// Escapes a field name for use in expressions, or returns `None` if it cannot be escaped
 /// (`apiserver/pkg/cel/escaping.go`).
 pub fn escape(name: &str) -> Option<Cow<'_, str>> {
     if name.is_empty() || name.as_bytes()[0].is_ascii_digit() {
@@ -146,19 +148,19 @@ pub fn escape(name: &str) -> Option<Cow<'_, str>> {
     Some(out.into())
 }
 
-/// The name of a field as it is stored; `None`: no field is written so.
-pub fn unescape(written: &str) -> Option<Cow<'_, str>> {
-    if !written.contains("__") {
-        return Some(written.into());
+/// Converts an escaped name back to its JSON name. Returns `None` for an invalid escape sequence.
+pub fn unescape(escaped: &str) -> Option<Cow<'_, str>> {
+    if !escaped.contains("__") {
+        return Some(escaped.into());
     }
-    let mut out = String::with_capacity(written.len());
-    let mut rest = written;
-    // Each `__x__` without an underscore in `x`, from the left, shortest start first.
+    let mut out = String::with_capacity(escaped.len());
+    let mut rest = escaped;
+    // Scan from the left for `__x__`, where `x` contains no underscore.
     while let Some(start) = rest.find("__") {
         let inner = &rest[start + 2..];
         let end = inner.find('_').unwrap_or(inner.len());
         if end == 0 || !inner[end..].starts_with("__") {
-            // Not a sequence from here; perhaps from the next underscore.
+            // No escape sequence starts here, but one may start at the next underscore.
             out.push_str(&rest[..=start]);
             rest = &rest[start + 1..];
             continue;
@@ -170,7 +172,7 @@ pub fn unescape(written: &str) -> Option<Cow<'_, str>> {
             "dot" => out.push('.'),
             "dash" => out.push('-'),
             "slash" => out.push('/'),
-            _ if is_reserved(word) && word.len() + 4 == written.len() => out.push_str(word),
+            _ if is_reserved(word) && word.len() + 4 == escaped.len() => out.push_str(word),
             _ => return None,
         }
         rest = &inner[end + 2..];

@@ -1,25 +1,26 @@
-//! What goes wrong while an expression is evaluated.
+//! Evaluation errors.
 
 use std::borrow::Cow;
 
-use fp_go::Spent;
+use fp_go::BudgetExhausted;
 
-/// An error of an evaluation; an expression may absorb the first kind (`true || 1 / 0 == 0`).
+/// An evaluation error. Logical operators can absorb an [`EvalError::Value`], as in `true || 1 / 0
+/// == 0`.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum EvalError {
-    /// An error value of the language, with cel-go's words.
+    /// A CEL error value. The message matches cel-go's.
     #[error("{0}")]
     Value(Cow<'static, str>),
-    /// The cost of this call has passed its limit.
+    /// The evaluation exceeded its cost limit.
     #[error("operation cancelled: actual cost limit exceeded")]
     CostLimit,
-    /// The caller has asked to stop.
+    /// The caller interrupted the evaluation.
     #[error("operation interrupted")]
     Interrupted,
 }
 
-impl From<Spent> for EvalError {
-    fn from(_: Spent) -> Self {
+impl From<BudgetExhausted> for EvalError {
+    fn from(_: BudgetExhausted) -> Self {
         Self::CostLimit
     }
 }
@@ -29,12 +30,12 @@ impl EvalError {
         Self::Value(message.into())
     }
 
-    /// No expression absorbs it.
-    pub fn is_final(&self) -> bool {
+    /// Returns whether this error aborts the evaluation and cannot be absorbed.
+    pub fn is_fatal(&self) -> bool {
         !matches!(self, Self::Value(_))
     }
 
-    /// No implementation takes these arguments.
+    /// Returns the error for arguments that no overload accepts.
     pub fn no_such_overload() -> Self {
         Self::new("no such overload")
     }

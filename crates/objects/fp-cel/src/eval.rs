@@ -1,15 +1,15 @@
-//! Evaluation, with the cost of every step as cel-go counts it (`interpreter/interpretable.go`,
+//! Evaluates a plan and tracks its cost exactly as cel-go does (`interpreter/interpretable.go`,
 //! `attributes.go`, `runtimecost.go`).
 //!
-//! An error is a value: the step that has it is paid for, and logic may absorb it. What ends the
-//! evaluation at once is `EvalError::is_final`.
+//! Errors are values: a failing step is still charged, and logical operators may absorb the error.
+//! Only errors for which `EvalError::is_fatal` is true abort the evaluation.
 
 mod attr;
 mod call;
 mod fold;
 
 pub use self::call::dispatch;
-pub use self::fold::go_name;
+pub use self::fold::go_type_name;
 use crate::cost::{LIST_CREATE, MAP_CREATE};
 use crate::error::EvalError;
 use crate::function::Context;
@@ -18,39 +18,39 @@ use crate::plan::Plan;
 use crate::standard::put;
 use crate::value::{Map, Str, Val, equal};
 
-/// What a step gives.
-type Out<'a, T = Val<'a>> = Result<T, EvalError>;
+/// The result of an evaluation step.
+type EvalResult<'a, T = Val<'a>> = Result<T, EvalError>;
 
-/// One evaluation.
-pub struct Run<'a> {
+/// The state of one evaluation.
+pub struct Evaluator<'a> {
     globals: &'a [Val<'a>],
     binds: &'a [Plan],
-    /// The variables of comprehensions; `None`: not evaluated yet.
-    slots: Vec<Option<Out<'a>>>,
+    /// The values of comprehension variables. `None` means not evaluated yet.
+    registers: Vec<Option<EvalResult<'a>>>,
     context: Context,
     cost: u64,
     cost_max: u64,
-    /// Whether to stop.
+    /// Returns true if the evaluation should be aborted.
     interrupted: &'a dyn Fn() -> bool,
-    n_rounds: u64,
+    n_iterations: u64,
 }
 
-impl<'a> Run<'a> {
+impl<'a> Evaluator<'a> {
     pub fn new(
         globals: &'a [Val<'a>],
         binds: &'a [Plan],
-        n_slots: usize,
+        n_registers: usize,
         limits: &Limits<'a>,
     ) -> Self {
         Self {
             globals,
             binds,
-            slots: vec![None; n_slots],
+            registers: vec![None; n_registers],
             context: Context::new(limits.patterns.clone()),
             cost: 0,
             cost_max: limits.cost_max,
             interrupted: limits.interrupted,
-            n_rounds: 0,
+            n_iterations: 0,
         }
     }
 
@@ -58,15 +58,15 @@ impl<'a> Run<'a> {
         self.cost
     }
 
-    fn charge(&mut self, cost: u64) -> Out<'a, ()> {
+    fn charge(&mut self, cost: u64) -> EvalResult<'a, ()> {
         self.cost = self.cost.saturating_add(cost);
         if self.cost > self.cost_max { Err(EvalError::CostLimit) } else { Ok(()) }
     }
 
-    /// A step that costs, whether it gives a value or an error.
-    fn paid(&mut self, out: Out<'a>, cost: u64) -> Out<'a> {
+    /// Charges `cost` and returns `out`. Errors are charged too, unless they are fatal.
+    fn with_cost(&mut self, out: EvalResult<'a>, cost: u64) -> EvalResult<'a> {
         if let Err(error) = &out
-            && error.is_final()
+            && error.is_fatal()
         {
             return out;
         }
@@ -74,22 +74,22 @@ impl<'a> Run<'a> {
         out
     }
 
-    pub fn eval(&mut self, plan: &'a Plan) -> Out<'a> {
+    pub fn eval(&mut self, plan: &'a Plan) -> EvalResult<'a> {
         match plan {
             Plan::Const(val) => Ok(val.clone()),
             Plan::Text(text) => Ok(Val::String(Str::Borrowed(text))),
             Plan::Attr(attr) => self.attr(attr),
-            Plan::Has(attr) => self.has(attr),
-            Plan::And(terms) => self.logic(terms, false),
-            Plan::Or(terms) => self.logic(terms, true),
-            Plan::Equal { args, negated } => self.equality(args, *negated),
+            Plan::Has(attr) => self.eval_has(attr),
+            Plan::And(terms) => self.eval_logical(terms, false),
+            Plan::Or(terms) => self.eval_logical(terms, true),
+            Plan::Equal { args, negated } => self.eval_equality(args, *negated),
             Plan::NotStrictlyFalse(arg) => {
                 let out = match self.eval(arg) {
-                    Err(error) if error.is_final() => return Err(error),
+                    Err(error) if error.is_fatal() => return Err(error),
                     Ok(Val::Bool(b)) => Val::Bool(b),
                     _ => Val::Bool(true),
                 };
-                self.paid(Ok(out), 1)
+                self.with_cost(Ok(out), 1)
             }
             Plan::Call(call) => self.call(call),
             Plan::Matches { text, pattern, regex, overload } => {
@@ -102,11 +102,11 @@ impl<'a> Run<'a> {
                 };
                 let args = [text, Val::String(Str::Borrowed(pattern))];
                 let cost = overload.cost.and_then(|cost| cost(&args, None)).unwrap_or(1);
-                self.paid(out, cost)
+                self.with_cost(out, cost)
             }
             Plan::InSet { item, set } => {
                 let item = self.eval(item)?;
-                Ok(Val::Bool(set.has(&item)))
+                Ok(Val::Bool(set.contains(&item)))
             }
             Plan::OptionalOr { args, unwrap } => match self.eval(&args[0])? {
                 Val::Optional(Some(value)) if *unwrap => Ok((*value).clone()),
@@ -115,46 +115,47 @@ impl<'a> Run<'a> {
                 _ => Err(EvalError::no_such_overload()),
             },
             Plan::List(items) => {
-                let out = self.list(items);
-                self.paid(out, LIST_CREATE)
+                let out = self.eval_list(items);
+                self.with_cost(out, LIST_CREATE)
             }
             Plan::Map(entries) => {
-                let out = self.map(entries);
-                self.paid(out, MAP_CREATE)
+                let out = self.eval_map(entries);
+                self.with_cost(out, MAP_CREATE)
             }
             Plan::Fold(fold) => self.fold(fold),
         }
     }
 
-    /// `&&` (`or` false) and `||`: one term that decides makes up for an error in the other.
-    fn logic(&mut self, terms: &'a [Plan; 2], or: bool) -> Out<'a> {
-        let mut failed = None;
+    /// Evaluates `||` if `or` is true, and `&&` otherwise. If one operand determines the result, an
+    /// error in the other is ignored.
+    fn eval_logical(&mut self, terms: &'a [Plan; 2], or: bool) -> EvalResult<'a> {
+        let mut first_error = None;
         for term in terms {
             match self.eval(term) {
                 Ok(Val::Bool(b)) if b == or => return Ok(Val::Bool(or)),
                 Ok(Val::Bool(_)) => {}
                 Ok(_) => {
-                    failed.get_or_insert_with(EvalError::no_such_overload);
+                    first_error.get_or_insert_with(EvalError::no_such_overload);
                 }
-                Err(error) if error.is_final() => return Err(error),
+                Err(error) if error.is_fatal() => return Err(error),
                 Err(error) => {
-                    failed.get_or_insert(error);
+                    first_error.get_or_insert(error);
                 }
             }
         }
-        failed.map_or(Ok(Val::Bool(!or)), Err)
+        first_error.map_or(Ok(Val::Bool(!or)), Err)
     }
 
-    fn equality(&mut self, args: &'a [Plan; 2], negated: bool) -> Out<'a> {
+    fn eval_equality(&mut self, args: &'a [Plan; 2], negated: bool) -> EvalResult<'a> {
         let (a, b) = (self.eval(&args[0]), self.eval(&args[1]));
-        let is_final = |out: &Out<'a>| matches!(out, Err(error) if error.is_final());
-        if is_final(&a) {
+        let is_fatal = |out: &EvalResult<'a>| matches!(out, Err(error) if error.is_fatal());
+        if is_fatal(&a) {
             return a;
         }
-        if is_final(&b) {
+        if is_fatal(&b) {
             return b;
         }
-        let size = |out: &Out<'a>| match out {
+        let size = |out: &EvalResult<'a>| match out {
             Ok(Val::Opaque(_)) | Err(_) => 1,
             Ok(val) => val.actual_size(),
         };
@@ -165,10 +166,10 @@ impl<'a> Run<'a> {
             (Ok(a), Ok(b)) => equal(&a, &b).map(Val::Bool),
             (Err(error), _) | (_, Err(error)) => Err(error),
         };
-        self.paid(out, crate::cost::factor(smaller, crate::cost::STRING_TRAVERSAL))
+        self.with_cost(out, crate::cost::scale(smaller, crate::cost::STRING_TRAVERSAL))
     }
 
-    fn list(&mut self, items: &'a [(Plan, bool)]) -> Out<'a> {
+    fn eval_list(&mut self, items: &'a [(Plan, bool)]) -> EvalResult<'a> {
         let mut all = Vec::with_capacity(items.len());
         for (item, optional) in items {
             let item = self.eval(item)?;
@@ -176,8 +177,8 @@ impl<'a> Run<'a> {
                 Val::Optional(Some(value)) if *optional => all.push((*value).clone()),
                 Val::Optional(None) if *optional => {}
                 other if *optional => {
-                    let why = "cannot initialize optional list element from non-optional value";
-                    return Err(EvalError::new(format!("{why} {}", other.show())));
+                    let reason = "cannot initialize optional list element from non-optional value";
+                    return Err(EvalError::new(format!("{reason} {}", other.to_go_string())));
                 }
                 item => all.push(item),
             }
@@ -185,7 +186,7 @@ impl<'a> Run<'a> {
         Ok(Val::list(all))
     }
 
-    fn map(&mut self, entries: &'a [(Plan, Plan, bool)]) -> Out<'a> {
+    fn eval_map(&mut self, entries: &'a [(Plan, Plan, bool)]) -> EvalResult<'a> {
         let mut all = Vec::with_capacity(entries.len());
         for (key, value, optional) in entries {
             let key = self.eval(key)?;
@@ -193,7 +194,7 @@ impl<'a> Run<'a> {
                 Val::Optional(Some(value)) if *optional => (*value).clone(),
                 Val::Optional(None) if *optional => continue,
                 other if *optional => {
-                    let (key, value) = (key.show(), other.show());
+                    let (key, value) = (key.to_go_string(), other.to_go_string());
                     return Err(EvalError::new(format!(
                         "cannot initialize optional entry '{key}' from non-optional value {value}"
                     )));
@@ -202,13 +203,13 @@ impl<'a> Run<'a> {
             };
             all.push((key, value));
         }
-        Map::of(all).map(Val::Map)
+        Map::from_entries(all).map(Val::Map)
     }
 
-    /// Adds to the accumulator's map.
-    fn insert(map: &mut Val<'a>, key: &Val<'a>, value: &Val<'a>) -> Out<'a, ()> {
+    /// Inserts an entry into the accumulator map.
+    fn insert(map: &mut Val<'a>, key: &Val<'a>, value: &Val<'a>) -> EvalResult<'a, ()> {
         match map {
-            Val::Map(Map::Made(entries)) => put(entries, key, value),
+            Val::Map(Map::Owned(entries)) => put(entries, key, value),
             _ => Err(EvalError::no_such_overload()),
         }
     }

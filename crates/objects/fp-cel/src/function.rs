@@ -7,10 +7,10 @@ use crate::error::EvalError;
 use crate::types::Type;
 use crate::value::Val;
 
-/// The arguments, the target of a member call first.
+/// The implementation of an overload. The target of a member call is the first argument.
 pub type Call = for<'a> fn(&mut Context, &[Val<'a>]) -> Result<Val<'a>, EvalError>;
 
-/// What functions share during one evaluation.
+/// The state that functions share during one evaluation.
 #[derive(Debug, Default)]
 pub struct Context {
     pub patterns: Patterns,
@@ -37,7 +37,7 @@ impl Function {
 
 #[derive(Debug)]
 pub struct Overload {
-    /// As in Go, unique over all functions.
+    /// The globally unique overload ID, as in cel-go.
     pub id: &'static str,
     pub member: bool,
     pub params: Box<[Type]>,
@@ -45,9 +45,9 @@ pub struct Overload {
     pub call: Call,
     pub estimate: Option<Estimate>,
     pub cost: Option<RuntimeCost>,
-    /// The cost is of this overload, and not asked for while the checker left several open.
-    pub costs_if_known: bool,
-    /// The arguments are compared with the parameters before every call.
+    /// Whether `cost` only applies when the checker resolved the call to this single overload.
+    pub cost_needs_resolution: bool,
+    /// Whether the argument types are checked against `params` before each call.
     pub guarded: bool,
 }
 
@@ -56,8 +56,8 @@ impl Overload {
         Self { guarded: true, ..Self::built_in(id, params, result, call) }
     }
 
-    /// A global overload whose implementation serves all overloads, and checks its arguments
-    /// itself.
+    /// Creates a global overload whose implementation checks the argument types itself, so that
+    /// several overloads can share it.
     pub fn built_in(id: &'static str, params: &[Type], result: Type, call: Call) -> Self {
         Self {
             id,
@@ -67,12 +67,12 @@ impl Overload {
             call,
             estimate: None,
             cost: None,
-            costs_if_known: false,
+            cost_needs_resolution: false,
             guarded: false,
         }
     }
 
-    /// The target is the first parameter.
+    /// Creates a member overload. The target is the first parameter.
     pub fn member(id: &'static str, params: &[Type], result: Type, call: Call) -> Self {
         Self { member: true, ..Self::global(id, params, result, call) }
     }
@@ -83,10 +83,11 @@ impl Overload {
         self
     }
 
-    /// A cost that Go keys by the overload, not by the function.
+    /// Sets a cost that only applies if the checker resolved this overload. cel-go looks up such
+    /// costs by overload ID rather than by function name.
     #[must_use]
-    pub fn cost_if_known(self, cost: RuntimeCost) -> Self {
-        Self { costs_if_known: true, ..self.cost(cost) }
+    pub fn cost_if_resolved(self, cost: RuntimeCost) -> Self {
+        Self { cost_needs_resolution: true, ..self.cost(cost) }
     }
 
     #[must_use]

@@ -1,20 +1,20 @@
-//! What is wrong with an expression, printed as cel-go prints it (`common/error.go`).
+//! Compile errors, formatted as in cel-go (`common/error.go`).
 
 use std::fmt;
 
-/// How many issues are kept; more are counted only.
+/// The maximum number of stored issues. Further issues are only counted.
 pub const MAX_ISSUES: usize = 100;
-/// Lines longer than this, in bytes, are not shown.
+/// The maximum length in bytes of a source line that is quoted in an error.
 const MAX_SNIPPET: usize = 16_384;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Issue {
-    /// Byte offset; `None` where the issue has no place.
-    pub at: Option<u32>,
+    /// The byte offset in the source, or `None` if the issue has no location.
+    pub offset: Option<u32>,
     pub message: String,
 }
 
-/// The issues of one expression.
+/// The issues found in one expression.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Issues {
     list: Vec<Issue>,
@@ -22,10 +22,10 @@ pub struct Issues {
 }
 
 impl Issues {
-    pub fn push(&mut self, at: Option<u32>, message: impl Into<String>) {
+    pub fn push(&mut self, offset: Option<u32>, message: impl Into<String>) {
         self.n += 1;
         if self.n <= MAX_ISSUES {
-            self.list.push(Issue { at, message: message.into() });
+            self.list.push(Issue { offset, message: message.into() });
         }
     }
 
@@ -37,26 +37,26 @@ impl Issues {
         &self.list
     }
 
-    /// With the lines of the expression's text and a mark under each place, in order of place.
-    pub fn show<'a>(&'a self, text: &'a str) -> impl fmt::Display + 'a {
-        Shown { issues: self, text }
+    /// Formats the issues in source order, each with its source line and a caret.
+    pub fn display<'a>(&'a self, text: &'a str) -> impl fmt::Display + 'a {
+        DisplayIssues { issues: self, text }
     }
 }
 
-struct Shown<'a> {
+struct DisplayIssues<'a> {
     issues: &'a Issues,
     text: &'a str,
 }
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayIssues<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut sorted: Vec<&Issue> = self.issues.list.iter().collect();
-        sorted.sort_by_key(|issue| issue.at.map_or(-1, i64::from));
+        sorted.sort_by_key(|issue| issue.offset.map_or(-1, i64::from));
         for (i, issue) in sorted.iter().enumerate() {
             if i > 0 {
                 f.write_str("\n")?;
             }
-            self.one(f, issue)?;
+            self.write_issue(f, issue)?;
         }
         if self.issues.n > MAX_ISSUES {
             write!(f, "\n{} more errors were truncated", self.issues.n - MAX_ISSUES)?;
@@ -65,23 +65,23 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-impl Shown<'_> {
-    fn one(&self, f: &mut fmt::Formatter<'_>, issue: &Issue) -> fmt::Result {
-        let Some(at) = issue.at else {
+impl DisplayIssues<'_> {
+    fn write_issue(&self, f: &mut fmt::Formatter<'_>, issue: &Issue) -> fmt::Result {
+        let Some(offset) = issue.offset else {
             return write!(f, "ERROR: <input>:-1:0: {}", issue.message);
         };
-        let before = &self.text[..(at as usize).min(self.text.len())];
+        let before = &self.text[..(offset as usize).min(self.text.len())];
         let line = before.matches('\n').count() + 1;
         let start = before.rfind('\n').map_or(0, |n| n + 1);
-        // The end of nothing stands before its first column.
+        // cel-go reports column 0 for an empty expression.
         let column = before[start..].chars().count() + usize::from(!self.text.is_empty());
         write!(f, "ERROR: <input>:{line}:{column}: {}", issue.message)?;
         let rest = &self.text[start..];
-        let shown = &rest[..rest.find('\n').unwrap_or(rest.len())];
-        if self.text.is_empty() || shown.len() > MAX_SNIPPET {
+        let snippet = &rest[..rest.find('\n').unwrap_or(rest.len())];
+        if self.text.is_empty() || snippet.len() > MAX_SNIPPET {
             return Ok(());
         }
-        write!(f, "\n | {}\n | ", shown.replace('\t', " "))?;
+        write!(f, "\n | {}\n | ", snippet.replace('\t', " "))?;
         for c in before[start..].chars() {
             f.write_str(if c.is_ascii() { "." } else { "\u{ff0e}" })?;
         }

@@ -1,10 +1,11 @@
-//! CEL, the expression language of Kubernetes' rules: parse, check, cost, evaluate.
+//! Parses, type-checks and evaluates CEL, the expression language of Kubernetes validation rules,
+//! and estimates its cost.
 //!
-//! Behaves as cel-go v0.29, which kcp links, with the environment of Kubernetes 1.36
-//! (`apiserver/pkg/cel/environment`).
-//! Invariants: the size and depth of an expression, the cost of an evaluation and what it may
-//! allocate are bounded; a [`Program`] is immutable and shared.
-//! Deliberately absent: CRDs, admission, who calls.
+//! The behaviour matches cel-go v0.29, which kcp uses, with the Kubernetes 1.36 environment
+//! (`apiserver/pkg/cel/environment`). An expression's size and depth are bounded, as are the cost
+//! and allocations of an evaluation. A [`Program`] is immutable and can be shared.
+//!
+//! CRDs and admission are handled by other crates.
 
 pub mod check;
 pub mod cost;

@@ -1,11 +1,11 @@
-//! Functions: how they are declared, and all that Kubernetes has.
+//! Function declarations and the Kubernetes function libraries.
 
 mod arguments;
-mod arrange;
 pub mod authorizer;
-mod charge;
+mod costs;
 mod format;
 mod json_patch;
+mod list_ext;
 mod lists;
 mod net;
 mod quantity;
@@ -38,7 +38,7 @@ impl Library {
         for function in all {
             let overloads = functions.entry(function.name).or_default();
             for overload in function.overloads {
-                // Two libraries may declare the same.
+                // Two libraries may declare the same overload.
                 if overloads.iter().all(|o| o.id != overload.id) {
                     overloads.push(overload);
                 }
@@ -47,14 +47,14 @@ impl Library {
         Self { functions }
     }
 
-    /// The functions that rules and policies of Kubernetes may call.
+    /// Returns the functions that are available to Kubernetes rules and policies.
     pub fn kubernetes() -> &'static Self {
         static ALL: LazyLock<Library> =
             LazyLock::new(|| Library::new(standard::functions().into_iter().chain(kubernetes())));
         &ALL
     }
 
-    /// Those, and what expressions that make JSON patches have besides.
+    /// Returns the Kubernetes functions plus the functions for building JSON patches.
     pub fn json_patch() -> &'static Self {
         static ALL: LazyLock<Library> = LazyLock::new(|| {
             let all = standard::functions().into_iter().chain(kubernetes());
@@ -63,15 +63,14 @@ impl Library {
         &ALL
     }
 
-    /// The overloads of a function, in the order in which they are tried.
+    /// Returns the overloads of a function, in the order in which they are tried.
     pub fn overloads(&self, name: &str) -> Option<&[Overload]> {
         self.functions.get(name).map(Vec::as_slice)
     }
 }
 
-/// The functions of Kubernetes' libraries. A module of this folder gives its own as
-/// `fn functions() -> Vec<Function>`; functions of one name in several libraries are one, with the
-/// overloads of all. Macros (`sortBy` included) are in the parser.
+/// Collects the `functions()` of all Kubernetes library modules. [`Library`] merges the overloads
+/// of functions with the same name. Macros, including `sortBy`, are implemented in the parser.
 pub fn kubernetes() -> Vec<Function> {
     let libraries = [
         url::functions,
@@ -84,7 +83,7 @@ pub fn kubernetes() -> Vec<Function> {
         net::functions,
         format::functions,
         semver::functions,
-        arrange::functions,
+        list_ext::functions,
     ];
     libraries.into_iter().flat_map(|functions| functions()).collect()
 }

@@ -1,6 +1,6 @@
-//! From a checked tree to what is evaluated: names are slots, literals are values, calls know their
-//! functions (`interpreter/planner.go`, `interpreter/decorators.go`). What is made of literals
-//! alone is made here, which is why it costs nothing later.
+//! The executable form of a checked AST (`interpreter/planner.go`, `interpreter/decorators.go`).
+//! Variables are resolved to indexes, and calls to overloads. Constant lists, maps and conversions
+//! are folded, so they cost nothing at run time.
 
 mod build;
 mod set;
@@ -18,11 +18,11 @@ use crate::value::Val;
 #[derive(Debug)]
 pub enum Plan {
     Const(Val<'static>),
-    /// A literal string, lent to the values of an evaluation.
+    /// A string literal, which evaluations borrow.
     Text(Arc<str>),
-    /// A variable or another value, and what is selected of it.
+    /// A variable or another value, followed by any number of selections.
     Attr(Attr),
-    /// `has`: whether the last selection finds something.
+    /// `has()`, which tests whether the last selection exists.
     Has(Attr),
     And(Box<[Plan; 2]>),
     Or(Box<[Plan; 2]>),
@@ -32,24 +32,25 @@ pub enum Plan {
     },
     NotStrictlyFalse(Box<Plan>),
     Call(Box<Call>),
-    /// `matches` of a literal pattern.
+    /// `matches` with a precompiled literal pattern.
     Matches {
         text: Box<Plan>,
         pattern: Arc<str>,
         regex: Arc<Regex>,
         overload: &'static Overload,
     },
-    /// `in` a literal list.
+    /// `in` with a constant list.
     InSet {
         item: Box<Plan>,
         set: Box<LiteralSet>,
     },
-    /// The second optional if the first has no value.
+    /// `or`, or `orValue` if `unwrap` is set. The second argument is only evaluated if the first is
+    /// empty.
     OptionalOr {
         args: Box<[Plan; 2]>,
         unwrap: bool,
     },
-    /// With whether the item is an optional, left out when empty.
+    /// The flag marks an optional item, which is omitted if it is empty.
     List(Box<[(Plan, bool)]>),
     Map(Box<[(Plan, Plan, bool)]>),
     Fold(Box<Fold>),
@@ -65,8 +66,7 @@ pub struct Attr {
 pub enum Base {
     Global(usize),
     Local(usize),
-    /// A name for a value, which is evaluated when the name is first used: slot and index among the
-    /// bound values.
+    /// A variable that is evaluated on first use. Holds its register and its index in `binds`.
     Bound(usize, usize),
     Value(Box<Plan>),
     Conditional(Box<(Plan, Attr, Attr)>),
@@ -74,13 +74,13 @@ pub enum Base {
 
 #[derive(Debug)]
 pub struct Qualifier {
-    pub by: By,
+    pub by: Selector,
     pub optional: bool,
 }
 
 #[derive(Debug)]
-pub enum By {
-    /// A name, and the field of the declared object that it is, if that is known.
+pub enum Selector {
+    /// A field name, with the object declaration and field index if they are known statically.
     Field(Arc<str>, Option<(Arc<ObjectDecl>, usize)>),
     Const(Val<'static>),
     Attr(Attr),
@@ -90,48 +90,48 @@ pub enum By {
 #[derive(Debug)]
 pub struct Call {
     pub function: Arc<str>,
-    /// The one overload that fits, if one does.
+    /// The overload, if the checker resolved the call to exactly one.
     pub overload: Option<&'static Overload>,
-    /// All overloads, of which one is chosen by the arguments.
+    /// All overloads of the function, for dynamic dispatch.
     pub overloads: &'static [Overload],
     pub args: Box<[Plan]>,
-    /// Of `find` and `findAll`, the literal pattern and what it is compiled to. Their arguments are
-    /// not compared with the parameters then.
+    /// The literal pattern of `find` or `findAll` and its compiled form. If this is set, the
+    /// argument types are not checked at run time.
     pub regex: Option<Box<(Arc<str>, Arc<Regex>)>>,
 }
 
 #[derive(Debug)]
 pub struct Fold {
     pub range: Plan,
-    /// Accumulator, then one or two variables after it.
-    pub slot: usize,
+    /// The accumulator's register. The loop variables use the next one or two.
+    pub register: usize,
     pub two_vars: bool,
-    pub init: Init,
+    pub init: FoldInit,
     pub condition: Plan,
-    pub step: Step,
+    pub step: FoldStep,
     pub result: Plan,
 }
 
 #[derive(Debug)]
-pub enum Init {
+pub enum FoldInit {
     Value(Plan),
-    /// A bound value, which no one has used yet.
+    /// A bound variable, which is evaluated on first use.
     Bound,
 }
 
 #[derive(Debug)]
-pub enum Step {
-    Any(Plan),
-    /// The accumulator is a list or map that grows, if the filter holds.
+pub enum FoldStep {
+    General(Plan),
+    /// Adds to a list or map accumulator if the filter passes.
     Grow {
         filter: Option<Plan>,
-        what: Growth,
+        growth: Growth,
     },
 }
 
 #[derive(Debug)]
 pub enum Growth {
-    /// One more item; `is_const`: the list that holds it costs nothing.
+    /// Appends an item. If `is_const` is set, the one-item list around it is not charged.
     Item {
         item: Plan,
         is_const: bool,

@@ -1,6 +1,6 @@
-//! The functions of the language itself (`common/stdlib/standard.go`, optionals of
-//! `cel/library.go`, the map insertion of `ext/comprehensions.go`). What the evaluator does by
-//! itself (logic, conditions, selection) has declarations here and no implementation.
+//! The CEL standard library (`common/stdlib/standard.go`), plus optionals (`cel/library.go`) and
+//! map insertion (`ext/comprehensions.go`). Logical operators, conditionals and selections are only
+//! declared here, and the evaluator implements them.
 
 mod convert;
 mod cost;
@@ -10,11 +10,11 @@ mod signatures;
 mod time;
 
 pub use self::operators::put;
-use self::signatures::{a, built_in, list_of_a, map_of_ab};
+use self::signatures::{a, intrinsic, list_of_a, map_of_ab};
 use crate::function::{Function, Overload};
 use crate::types::Type;
 
-/// The functions of the language, sorted by nothing: overloads are tried in this order.
+/// Returns the standard functions. The order matters, because overloads are tried in this order.
 pub fn functions() -> Vec<Function> {
     let mut all = logic();
     all.extend(operators::arithmetic());
@@ -33,29 +33,29 @@ fn logic() -> Vec<Function> {
     vec![
         Function::new(
             "_?_:_",
-            vec![Overload::built_in("conditional", &[Bool, a(), a()], a(), built_in)],
+            vec![Overload::built_in("conditional", &[Bool, a(), a()], a(), intrinsic)],
         ),
-        Function::new("_&&_", vec![Overload::built_in("logical_and", &two, Bool, built_in)]),
-        Function::new("_||_", vec![Overload::built_in("logical_or", &two, Bool, built_in)]),
+        Function::new("_&&_", vec![Overload::built_in("logical_and", &two, Bool, intrinsic)]),
+        Function::new("_||_", vec![Overload::built_in("logical_or", &two, Bool, intrinsic)]),
         Function::new("!_", vec![Overload::built_in("logical_not", &[Bool], Bool, operators::not)]),
         Function::new(
             "@not_strictly_false",
-            vec![Overload::built_in("not_strictly_false", &[Bool], Bool, built_in)],
+            vec![Overload::built_in("not_strictly_false", &[Bool], Bool, intrinsic)],
         ),
         Function::new(
             "_==_",
             vec![
-                Overload::built_in("equals", &[a(), a()], Bool, built_in)
+                Overload::built_in("equals", &[a(), a()], Bool, intrinsic)
                     .estimate(cost::estimate_compare)
-                    .cost_if_known(cost::compare),
+                    .cost_if_resolved(cost::compare),
             ],
         ),
         Function::new(
             "_!=_",
             vec![
-                Overload::built_in("not_equals", &[a(), a()], Bool, built_in)
+                Overload::built_in("not_equals", &[a(), a()], Bool, intrinsic)
                     .estimate(cost::estimate_compare)
-                    .cost_if_known(cost::compare),
+                    .cost_if_resolved(cost::compare),
             ],
         ),
     ]
@@ -63,23 +63,23 @@ fn logic() -> Vec<Function> {
 
 fn containers() -> Vec<Function> {
     use Type::{Bool, Bytes, Int, String};
-    let size = |id, member_id, of: Type| {
-        let global = Overload::built_in(id, std::slice::from_ref(&of), Int, operators::size);
+    let size = |id, member_id, ty: Type| {
+        let global = Overload::built_in(id, std::slice::from_ref(&ty), Int, operators::size);
         let member =
-            Overload { member: true, ..Overload::built_in(member_id, &[of], Int, operators::size) };
+            Overload { member: true, ..Overload::built_in(member_id, &[ty], Int, operators::size) };
         [global, member]
     };
     vec![
         Function::new(
             "_[_]",
             vec![
-                Overload::built_in("index_list", &[list_of_a(), Int], a(), built_in),
-                Overload::built_in("index_map", &[map_of_ab(), a()], Type::Param("B"), built_in),
+                Overload::built_in("index_list", &[list_of_a(), Int], a(), intrinsic),
+                Overload::built_in("index_map", &[map_of_ab(), a()], Type::Param("B"), intrinsic),
                 Overload::built_in(
                     "optional_list_index_int",
                     &[Type::optional(Type::list(Type::Param("V"))), Int],
                     Type::optional(Type::Param("V")),
-                    built_in,
+                    intrinsic,
                 ),
                 Overload::built_in(
                     "optional_map_index_value",
@@ -88,17 +88,17 @@ fn containers() -> Vec<Function> {
                         Type::Param("K"),
                     ],
                     Type::optional(Type::Param("V")),
-                    built_in,
+                    intrinsic,
                 ),
             ],
         ),
         Function::new(
             "@in",
             vec![
-                Overload::built_in("in_list", &[a(), list_of_a()], Bool, operators::within)
+                Overload::built_in("in_list", &[a(), list_of_a()], Bool, operators::is_in)
                     .estimate(cost::estimate_in_list)
-                    .cost_if_known(cost::in_list),
-                Overload::built_in("in_map", &[a(), map_of_ab()], Bool, operators::within),
+                    .cost_if_resolved(cost::in_list),
+                Overload::built_in("in_map", &[a(), map_of_ab()], Bool, operators::is_in),
             ],
         ),
         Function::new(
@@ -145,7 +145,7 @@ fn strings() -> Vec<Function> {
                     ..Overload::member("contains_string", &two, Bool, operators::contains)
                 }
                 .estimate(cost::estimate_contains)
-                .cost_if_known(cost::contains),
+                .cost_if_resolved(cost::contains),
             ],
         ),
         Function::new(
@@ -156,7 +156,7 @@ fn strings() -> Vec<Function> {
                     ..Overload::member("ends_with_string", &two, Bool, operators::ends_with)
                 }
                 .estimate(cost::estimate_affix)
-                .cost_if_known(cost::affix),
+                .cost_if_resolved(cost::affix),
             ],
         ),
         Function::new(
@@ -167,7 +167,7 @@ fn strings() -> Vec<Function> {
                     ..Overload::member("starts_with_string", &two, Bool, operators::starts_with)
                 }
                 .estimate(cost::estimate_affix)
-                .cost_if_known(cost::affix),
+                .cost_if_resolved(cost::affix),
             ],
         ),
         Function::new(
@@ -175,13 +175,13 @@ fn strings() -> Vec<Function> {
             vec![
                 Overload::built_in("matches", &two, Bool, operators::matches)
                     .estimate(cost::estimate_matches)
-                    .cost_if_known(cost::matches),
+                    .cost_if_resolved(cost::matches),
                 Overload {
                     member: true,
                     ..Overload::built_in("matches_string", &two, Bool, operators::matches)
                 }
                 .estimate(cost::estimate_matches)
-                .cost_if_known(cost::matches),
+                .cost_if_resolved(cost::matches),
             ],
         ),
     ]

@@ -1,8 +1,8 @@
-//! From text to a tree: tokens, grammar, macros (`cel-go/parser`).
+//! Parses an expression into an AST and expands its macros (`cel-go/parser`).
 //!
-//! Invariants: an expression has at most [`MAX_CODE_POINTS`] code points, a tree at most
-//! [`MAX_NODES`] nodes, and no rule of the grammar nests deeper than [`MAX_DEPTH`].
-//! Deliberately absent: recovery after a syntax error; cel-go goes on and may tell of more.
+//! An expression has at most [`MAX_CODE_POINTS`] code points, an AST has at most [`MAX_NODES`]
+//! nodes, and no grammar rule nests deeper than [`MAX_DEPTH`]. The parser stops at most syntax
+//! errors, whereas cel-go recovers and may report more.
 
 pub mod ast;
 mod lex;
@@ -15,11 +15,13 @@ pub use ast::{Ast, Id, Literal};
 pub(crate) use parse::RESERVED;
 pub use parse::parse;
 
-/// Of an expression's text.
+/// The maximum length of an expression.
 pub const MAX_CODE_POINTS: usize = 100_000;
-/// Of the tree, after macros have been expanded; two of them repeat their target.
+/// The maximum size of the AST after macro expansion. `optMap` and `optFlatMap` duplicate their
+/// target, so it can grow exponentially.
 pub const MAX_NODES: usize = 200_000;
-/// Of each rule of the grammar within itself.
+/// The maximum recursion depth of each grammar rule.
 pub const MAX_DEPTH: usize = 250;
-/// The variable in which comprehensions accumulate; no expression can name it.
+/// The accumulator variable of comprehensions. It is not a valid identifier, so expressions cannot
+/// refer to it.
 pub const ACCUMULATOR: &str = "@result";

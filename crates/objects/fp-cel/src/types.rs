@@ -1,13 +1,13 @@
-//! The types of expressions, as the checker sees them.
+//! The static types of expressions.
 
 use std::fmt;
 use std::sync::Arc;
 
-use crate::decl::{Decl, Kind, ObjectDecl};
+use crate::decl::{Decl, DeclKind, ObjectDecl};
 
 #[derive(Clone, Debug)]
 pub enum Type {
-    /// Known only when evaluated.
+    /// A type that is only known at run time.
     Dyn,
     Null,
     Bool,
@@ -18,21 +18,22 @@ pub enum Type {
     Bytes,
     Duration,
     Timestamp,
-    /// The type of a type; without a parameter any type.
+    /// The type of a type value. `None` means any type.
     Type(Option<Arc<Type>>),
     List(Arc<Type>),
-    /// Key and value.
+    /// Holds the key and value types.
     Map(Arc<(Type, Type)>),
-    /// An object of a declared schema.
+    /// An object with a declared schema.
     Object(Arc<ObjectDecl>),
     Optional(Arc<Type>),
-    /// A type of a function library by its full name, as `net.IP`.
+    /// A library type, identified by its qualified name, such as `net.IP`.
     Opaque(&'static str),
-    /// A parameter of a function's signature.
+    /// A type parameter in a function signature.
     Param(&'static str),
-    /// A parameter made fresh by the checker.
+    /// A type variable created by the checker.
     Fresh(u32),
-    /// What an erroneous expression has: it agrees with all, so that no error follows from it.
+    /// The type of an invalid expression. It is compatible with every type, which prevents
+    /// follow-up errors.
     Error,
 }
 
@@ -49,7 +50,7 @@ impl Type {
         Self::Optional(Arc::new(inner))
     }
 
-    /// The parameters, in order.
+    /// Returns the type parameters in order.
     pub fn params(&self) -> Vec<&Type> {
         match self {
             Self::Type(Some(inner)) | Self::List(inner) | Self::Optional(inner) => vec![inner],
@@ -58,20 +59,22 @@ impl Type {
         }
     }
 
-    /// Whether the type has at most `left` nodes; takes them off.
-    pub fn fits(&self, left: &mut usize) -> bool {
-        if *left == 0 {
+    /// Subtracts the number of nodes in this type from `budget`. Returns false if it runs out.
+    pub fn fits(&self, budget: &mut usize) -> bool {
+        if *budget == 0 {
             return false;
         }
-        *left -= 1;
+        *budget -= 1;
         match self {
-            Self::Type(Some(inner)) | Self::List(inner) | Self::Optional(inner) => inner.fits(left),
-            Self::Map(pair) => pair.0.fits(left) && pair.1.fits(left),
+            Self::Type(Some(inner)) | Self::List(inner) | Self::Optional(inner) => {
+                inner.fits(budget)
+            }
+            Self::Map(pair) => pair.0.fits(budget) && pair.1.fits(budget),
             _ => true,
         }
     }
 
-    /// Same kind, name and parameters.
+    /// Returns whether both types have the same kind, name and parameters.
     pub fn is_exactly(&self, other: &Type) -> bool {
         match (self, other) {
             (Self::Type(a), Self::Type(b)) => match (a, b) {
@@ -89,7 +92,7 @@ impl Type {
         }
     }
 
-    /// The name that `type(x)` prints at run time, without parameters.
+    /// Returns the name that `type(x)` prints at run time, without parameters.
     pub fn name(&self) -> &str {
         match self {
             Self::Dyn => "dyn",
@@ -114,7 +117,7 @@ impl Type {
     }
 }
 
-/// As in the messages of the checker (`checker/format.go`).
+/// Formats a type as in cel-go's checker errors (`checker/format.go`).
 impl fmt::Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -135,20 +138,22 @@ impl fmt::Display for Type {
 }
 
 impl Decl {
-    /// The type that the checker sees.
+    /// Returns the type that the checker uses.
     pub fn ty(&self) -> Type {
         match &self.kind {
-            Kind::Any | Kind::IntOrString | Kind::Unknown | Kind::Unreadable(_) => Type::Dyn,
-            Kind::Bool => Type::Bool,
-            Kind::Int => Type::Int,
-            Kind::Double => Type::Double,
-            Kind::String => Type::String,
-            Kind::Bytes => Type::Bytes,
-            Kind::Duration => Type::Duration,
-            Kind::Date | Kind::DateTime => Type::Timestamp,
-            Kind::List(_, items) => Type::list(items.as_ref().map_or(Type::Dyn, |d| d.ty())),
-            Kind::Map(values) => Type::map(Type::String, values.ty()),
-            Kind::Object(object) => Type::Object(object.clone()),
+            DeclKind::Any | DeclKind::IntOrString | DeclKind::Unknown | DeclKind::Unreadable(_) => {
+                Type::Dyn
+            }
+            DeclKind::Bool => Type::Bool,
+            DeclKind::Int => Type::Int,
+            DeclKind::Double => Type::Double,
+            DeclKind::String => Type::String,
+            DeclKind::Bytes => Type::Bytes,
+            DeclKind::Duration => Type::Duration,
+            DeclKind::Date | DeclKind::DateTime => Type::Timestamp,
+            DeclKind::List(_, items) => Type::list(items.as_ref().map_or(Type::Dyn, |d| d.ty())),
+            DeclKind::Map(values) => Type::map(Type::String, values.ty()),
+            DeclKind::Object(object) => Type::Object(object.clone()),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Values: stored JSON is read where it lies, with its declared type; the rest is made here.
+//! Run-time values. Input JSON is borrowed and interpreted according to its declared type. Computed
+//! values are owned.
 
 mod equal;
 mod list;
@@ -21,7 +22,7 @@ pub use self::text::{format_double, format_duration, format_timestamp};
 use crate::decl::{Decl, ListKind, ObjectDecl};
 use crate::types::Type;
 
-/// A value of the language. `'a` is the life of stored objects, their declarations and the program.
+/// A CEL value. It may borrow from the input objects, their declarations and the program.
 #[derive(Clone, Debug)]
 pub enum Val<'a> {
     Null,
@@ -38,21 +39,22 @@ pub enum Val<'a> {
     Map(Map<'a>),
     Optional(Option<Arc<Val<'a>>>),
     Type(Type),
-    /// A value of a function library.
+    /// A value of a library type.
     Opaque(Arc<dyn OpaqueValue>),
-    /// Stored without a schema: it can be compared and no more.
+    /// JSON without a schema. It only supports equality.
     Unknown(&'a Value),
 }
 
-/// A value of a function library's own type.
+/// A value whose type is defined by a function library.
 pub trait OpaqueValue: Any + fmt::Debug + Send + Sync {
-    /// As in [`Type::Opaque`].
+    /// Returns the name used in [`Type::Opaque`].
     fn type_name(&self) -> &'static str;
 
-    /// `None`: they do not compare, as values of two types never do.
+    /// Returns `None` if the values cannot be compared, which is always the case for different
+    /// types.
     fn equal(&self, other: &dyn OpaqueValue) -> Option<bool>;
 
-    /// What `size` is for the cost, of values that have one.
+    /// Returns the size used for cost tracking, if the value has one.
     fn size(&self) -> Option<u64> {
         None
     }
@@ -60,7 +62,7 @@ pub trait OpaqueValue: Any + fmt::Debug + Send + Sync {
     fn as_any(&self) -> &dyn Any;
 }
 
-/// A string that is stored, or was made by the expression.
+/// A borrowed or computed string.
 #[derive(Clone, Debug)]
 pub enum Str<'a> {
     Borrowed(&'a str),
@@ -90,18 +92,18 @@ impl<'a> From<&'a str> for Str<'a> {
     }
 }
 
-/// A moment between the years 1 and 9999.
+/// A point in time between the years 1 and 9999.
 #[derive(Clone, Copy, Debug)]
 pub struct Timestamp {
-    /// Since 1970.
+    /// Seconds since the Unix epoch.
     pub secs: i64,
     pub nanos: u32,
-    /// Of the zone that it was written in, which its text keeps.
+    /// The UTC offset that the timestamp was written with. Formatting preserves it.
     pub offset_secs: i32,
 }
 
 impl<'a> Val<'a> {
-    /// Whether values of its type have an order.
+    /// Returns whether the value's type has an ordering.
     pub fn is_ordered(&self) -> bool {
         matches!(
             self,
@@ -139,7 +141,7 @@ impl<'a> Val<'a> {
         }
     }
 
-    /// The library's value, if it is one of this type.
+    /// Returns the library value if it has type `T`.
     pub fn downcast<T: OpaqueValue>(&self) -> Option<&T> {
         match self {
             Self::Opaque(value) => value.as_any().downcast_ref(),
@@ -147,7 +149,7 @@ impl<'a> Val<'a> {
         }
     }
 
-    /// The type at run time: lists, maps and optionals say nothing about what is in them.
+    /// Returns the run-time type. The element types of lists, maps and optionals are erased.
     pub fn ty(&self) -> Type {
         match self {
             Self::Null => Type::Null,
@@ -168,7 +170,8 @@ impl<'a> Val<'a> {
         }
     }
 
-    /// What `size` is for the cost; 1 for what has none (`actualSize` of `runtimecost.go`).
+    /// Returns the size used for cost tracking, or 1 for values without a size (`actualSize` in
+    /// `runtimecost.go`).
     pub fn actual_size(&self) -> u64 {
         match self {
             Self::String(s) => s.chars().count() as u64,
@@ -184,14 +187,14 @@ impl<'a> Val<'a> {
 
 #[derive(Clone, Debug)]
 pub enum List<'a> {
-    /// A stored array and the declaration of its items.
+    /// A JSON array and the declaration of its items.
     Stored {
         items: &'a [Value],
         kind: &'a ListKind,
         decl: &'a Decl,
     },
-    Made(Arc<Vec<Val<'a>>>),
-    /// A stored array of this kind and what was added to it.
+    Owned(Arc<Vec<Val<'a>>>),
+    /// The result of appending to a schema-typed list. It keeps the list type.
     Joined {
         items: Arc<Vec<Val<'a>>>,
         kind: &'a ListKind,
@@ -202,7 +205,7 @@ impl<'a> List<'a> {
     pub fn len(&self) -> usize {
         match self {
             Self::Stored { items, .. } => items.len(),
-            Self::Made(items) | Self::Joined { items, .. } => items.len(),
+            Self::Owned(items) | Self::Joined { items, .. } => items.len(),
         }
     }
 
@@ -213,28 +216,28 @@ impl<'a> List<'a> {
 
 #[derive(Clone, Debug)]
 pub enum Map<'a> {
-    /// A stored object with properties of its own.
+    /// A JSON object whose schema has `properties`.
     Object { members: &'a Object, decl: &'a ObjectDecl },
-    /// A stored object whose members have one declaration.
+    /// A JSON object whose values all have the same declaration.
     Stored { members: &'a Object, decl: &'a Decl },
-    /// A stored object without a schema.
+    /// A JSON object without a schema.
     Any(&'a Object),
-    /// In the order of the keys.
-    Made(Arc<BTreeMap<Key<'a>, (Val<'a>, Val<'a>)>>),
+    /// A map built by an expression, sorted by key.
+    Owned(Arc<BTreeMap<MapKey<'a>, (Val<'a>, Val<'a>)>>),
 }
 
-/// A key by which maps are looked up: numbers of all types are one.
+/// A normalized map key. Equal numbers are the same key, regardless of their type.
 #[derive(Clone, Debug)]
-pub enum Key<'a> {
+pub enum MapKey<'a> {
     Bool(bool),
     Int(i64),
-    /// Above `i64::MAX`.
+    /// Only used for values above `i64::MAX`.
     Uint(u64),
     String(Str<'a>),
 }
 
-impl<'a> Key<'a> {
-    /// `None`: not a type of keys.
+impl<'a> MapKey<'a> {
+    /// Returns `None` if the value's type is not a valid key type.
     pub fn new(val: &Val<'a>) -> Option<Self> {
         match val {
             Val::Bool(b) => Some(Self::Bool(*b)),
@@ -245,7 +248,8 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// The key that a value finds: also a double that is a whole number.
+    /// Converts a value to a key for a lookup. Unlike `new`, this also accepts doubles that are
+    /// whole numbers.
     pub fn lookup(val: &Val<'a>) -> Option<Self> {
         match val {
             Val::Double(d) if d.fract() != 0.0 => None,
@@ -260,21 +264,21 @@ impl<'a> Key<'a> {
     }
 }
 
-impl PartialEq for Key<'_> {
+impl PartialEq for MapKey<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Key<'_> {}
+impl Eq for MapKey<'_> {}
 
-impl PartialOrd for Key<'_> {
+impl PartialOrd for MapKey<'_> {
     fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl Ord for Key<'_> {
+impl Ord for MapKey<'_> {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         let rank = |key: &Self| match key {
             Self::Bool(_) => 0,
@@ -298,7 +302,7 @@ impl<'a> Map<'a> {
             Self::Object { members, .. } | Self::Stored { members, .. } | Self::Any(members) => {
                 members.len()
             }
-            Self::Made(entries) => entries.len(),
+            Self::Owned(entries) => entries.len(),
         }
     }
 

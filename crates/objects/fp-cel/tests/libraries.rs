@@ -1,5 +1,6 @@
-//! The function libraries against what Kubernetes' own packages answer: `tests/tools/celoracle`
-//! asks over all functions (`questions`), and its answers (`library`) are recorded.
+//! Compares the function libraries with results recorded from Kubernetes' own packages.
+//! `tests/tools/celoracle` generates cases for all functions (`questions`) and evaluates them
+//! (`library`).
 
 #[path = "shared/print.rs"]
 mod print;
@@ -7,10 +8,10 @@ mod print;
 use std::sync::Arc;
 
 use fp_cel::check::Variable;
-use fp_cel::library::authorizer::{Attributes, Authorizer, Decision, Target};
+use fp_cel::library::authorizer::{Attributes, Authorizer, CheckTarget, Decision};
 use fp_cel::library::{Cidr, Format, Ip, Library, LibraryUrl, Version};
 use fp_cel::limits::Limits;
-use fp_cel::program::{Effort, Env, Error, Program};
+use fp_cel::program::{CompileBudget, Env, Error, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
 use fp_go::quantity::Quantity;
@@ -42,21 +43,21 @@ fn print_opaque(val: &Val<'_>) -> Option<String> {
     val.downcast::<Format>().and_then(|value| show("format", value.name.into()))
 }
 
-/// As the function of the same name of celoracle.
-fn decide(asked: &Attributes) -> Decision {
-    let user = match &asked.service_account {
+/// Mirrors the function of the same name in celoracle.
+fn decide(attributes: &Attributes) -> Decision {
+    let user = match &attributes.service_account {
         Some((namespace, name)) => format!("system:serviceaccount:{namespace}:{name}"),
         None => "alice".into(),
     };
     let none = fp_cel::library::authorizer::Resource::default();
-    let (path, r) = match &asked.target {
-        Target::Path(path) => (&**path, &none),
-        Target::Resource(resource) => ("", resource),
+    let (path, r) = match &attributes.target {
+        CheckTarget::Path(path) => (&**path, &none),
+        CheckTarget::Resource(resource) => ("", resource),
     };
     let version = if path.is_empty() { "*" } else { "" };
     let reason = format!(
         "user={user} verb={} path={path} group={} version={version} resource={}/{} namespace={} name={} fields=[] <nil> labels= <nil>",
-        asked.verb, r.group, r.resource, r.subresource, r.namespace, r.name,
+        attributes.verb, r.group, r.resource, r.subresource, r.namespace, r.name,
     );
     let error = (&*r.resource == "broken").then(|| "broken is broken".into());
     let allowed = path == "/healthz" || &*r.resource == "pods";
@@ -89,31 +90,31 @@ fn variables() -> (Vec<Variable>, Value) {
     (types.map(|(name, ty)| Variable { name, ty }).into(), values)
 }
 
-fn answer(expr: &str, variables: &[Variable], values: &[Val<'_>]) -> Value {
-    let effort = Effort::default();
-    let env = Env { library: Library::json_patch(), variables, root: None, effort: &effort };
+fn evaluate(expr: &str, variables: &[Variable], values: &[Val<'_>]) -> Value {
+    let budget = CompileBudget::default();
+    let env = Env { library: Library::json_patch(), variables, root: None, budget: &budget };
     let program = match Program::compile(expr, &env) {
         Ok(program) => program,
         Err(Error::Issues(text)) => return json!({ "error": text }),
-        Err(why) => {
-            return json!({ "error": format!("program instantiation failed: {why}") });
+        Err(reason) => {
+            return json!({ "error": format!("program instantiation failed: {reason}") });
         }
     };
-    let (out, cost) = program.eval(values, &Limits::per_call(&effort.patterns));
+    let (out, cost) = program.eval(values, &Limits::per_call(&budget.patterns));
     let range = program.cost();
-    let mut answer = json!({ "min": range.min, "max": range.max, "cost": cost });
+    let mut result = json!({ "min": range.min, "max": range.max, "cost": cost });
     match out {
-        Ok(val) => answer["value"] = print(&val, print_opaque).into(),
-        Err(error) => answer["failed"] = error.to_string().into(),
+        Ok(val) => result["value"] = print(&val, print_opaque).into(),
+        Err(error) => result["failed"] = error.to_string().into(),
     }
-    if answer["failed"] == COST_ERROR {
-        answer.as_object_mut().expect("an object").remove("cost");
+    if result["failed"] == COST_ERROR {
+        result.as_object_mut().expect("an object").remove("cost");
     }
-    answer
+    result
 }
 
 #[test]
-fn libraries_answer_as_kubernetes() {
+fn libraries_match_kubernetes() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/oracle/cel/libraries.jsonl");
     let recorded = std::fs::read_to_string(path).expect(path);
     let (variables, stored) = variables();
@@ -135,10 +136,10 @@ fn libraries_answer_as_kubernetes() {
         }
         n += 1;
         if fields.get("failed").is_some_and(|f| f == COST_ERROR) {
-            // What is beyond the limit is not done to learn its cost.
+            // We stop before doing work that exceeds the limit, so the final cost differs.
             fields.remove("cost");
         }
-        let got = answer(expr, &variables, &values);
+        let got = evaluate(expr, &variables, &values);
         if got != want {
             differences.push(format!("{expr}\n   got {got}\n  want {want}"));
         }

@@ -1,41 +1,42 @@
-//! Hostile expressions end soon, and on a small stack.
+//! Tests that hostile expressions finish quickly and do not overflow a small stack.
 
 use std::time::{Duration, Instant};
 
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
 use fp_cel::limits::Limits;
-use fp_cel::program::{Effort, Env, Program};
+use fp_cel::program::{CompileBudget, Env, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
 
-/// A part of what a thread of the server has.
+/// A fraction of a server thread's stack.
 const STACK_BYTES: usize = fp_object::json::STACK_BYTES / 8;
 
-/// Compiles and runs on a thread with a small stack; the first line of what is wrong, or the value.
+/// Compiles and evaluates an expression on a small stack. Returns the value or the first line of
+/// the error.
 fn run(text: String) -> String {
-    let whole = move || {
+    let compile_and_eval = move || {
         let variables = [
             Variable { name: "x", ty: Type::Dyn },
             Variable { name: "l", ty: Type::list(Type::Int) },
         ];
-        let effort = Effort::default();
+        let budget = CompileBudget::default();
         let library = Library::kubernetes();
-        let env = Env { library, variables: &variables, root: None, effort: &effort };
+        let env = Env { library, variables: &variables, root: None, budget: &budget };
         let program = match Program::compile(&text, &env) {
             Ok(program) => program,
             Err(error) => return error.to_string().lines().next().unwrap_or("").to_owned(),
         };
         let numbers = serde_json::json!((0..1000).collect::<Vec<i64>>());
         let values = [Val::Optional(None), read_any(&numbers)];
-        let (out, _) = program.eval(&values, &Limits::per_call(&effort.patterns));
-        out.map_or_else(|error| error.to_string(), |val| val.show())
+        let (out, _) = program.eval(&values, &Limits::per_call(&budget.patterns));
+        out.map_or_else(|error| error.to_string(), |val| val.to_go_string())
     };
-    let begin = Instant::now();
-    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(whole);
-    let shown = thread.expect("start a thread").join().expect("it fits the stack");
-    assert!(begin.elapsed() < Duration::from_secs(20), "took {:?}", begin.elapsed());
-    shown
+    let start = Instant::now();
+    let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(compile_and_eval);
+    let output = thread.expect("start a thread").join().expect("the thread does not panic");
+    assert!(start.elapsed() < Duration::from_secs(20), "took {:?}", start.elapsed());
+    output
 }
 
 fn nested(open: &str, core: &str, close: &str, n: usize) -> String {
@@ -43,7 +44,7 @@ fn nested(open: &str, core: &str, close: &str, n: usize) -> String {
 }
 
 #[test]
-fn depth() {
+fn limits_nesting_depth() {
     const TOO_DEEP: &str = "ERROR: <input>:-1:0: expression recursion limit exceeded: 250";
     for n in [1_000, 30_000] {
         assert_eq!(run(nested("(", "1", ")", n)), TOO_DEEP);
@@ -65,12 +66,12 @@ fn depth() {
 }
 
 #[test]
-fn size() {
+fn limits_expression_size() {
     assert_eq!(
         run("1 ".repeat(60_000)),
         "ERROR: <input>:-1:0: expression code point size exceeds limit: size: 120000, limit 100000"
     );
-    // Each repeats what it is called on.
+    // Each `optMap` duplicates its target.
     assert_eq!(
         run("x".to_owned() + &".optMap(v, optional.of(v).value())".repeat(60)),
         "ERROR: <input>:-1:0: expression node limit exceeded: 200000"
@@ -81,21 +82,21 @@ fn size() {
     assert_eq!(run("x.y + ".repeat(120) + "x.y"), "no such overload: _+_");
 }
 
-/// Patterns that come with the values take time that no cost tells.
+/// The cost model does not cover compiling patterns that are built at run time.
 #[test]
-fn patterns() {
+fn limits_dynamic_patterns() {
     let large = r"'b'.matches(r'[\pL\pN]{1,200}' + string(a))";
-    let shown = run(format!(r"l.all(a, !{large})"));
-    assert!(shown.contains("expression too large"), "{shown}");
+    let output = run(format!(r"l.all(a, !{large})"));
+    assert!(output.contains("expression too large"), "{output}");
     assert_eq!(
         run(r"l.all(a, string(a).matches('^[0-9]{1,' + string(4 + a % 2) + '}$'))".into()),
         "true"
     );
 }
 
-/// Types that are trees of themselves.
+/// Types can double in size with every step.
 #[test]
-fn types() {
+fn limits_type_size() {
     let mut text = "[1]".to_owned();
     for _ in 0..60 {
         text.push_str(".map(v, {'a': [v, v]})");
@@ -109,12 +110,12 @@ fn types() {
 }
 
 #[test]
-fn cost() {
+fn limits_runtime_cost() {
     const LIMIT: &str = "operation cancelled: actual cost limit exceeded";
     assert_eq!(run("l.all(a, l.all(b, l.all(c, a + b + c >= 0)))".into()), LIMIT);
     assert_eq!(run("l.map(a, l.map(b, l)).size() > 0".into()), LIMIT);
     assert_eq!(run("l.all(a, l.exists(b, b / 0 == 1) || true)".into()), LIMIT);
-    // What grows does so in place.
+    // Accumulators grow in place instead of being copied.
     let many = "l.map(a, a)".to_owned() + &".map(a, a)".repeat(20) + ".size()";
     assert_eq!(run(many), "1000");
 }

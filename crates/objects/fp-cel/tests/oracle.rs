@@ -1,5 +1,5 @@
-//! Expressions against what Kubernetes' own packages answer, recorded under `tests/oracle/cel`: one
-//! line holds a question of `tests/tools/celoracle` and its answer.
+//! Compares expression results with those recorded from Kubernetes' own packages in
+//! `tests/oracle/cel`. Each line holds an input for `tests/tools/celoracle` and its output.
 
 #[path = "shared/print.rs"]
 mod print;
@@ -11,16 +11,17 @@ use std::collections::BTreeMap;
 use fp_cel::check::Variable;
 use fp_cel::library::Library;
 use fp_cel::limits::Limits;
-use fp_cel::program::{Effort, Env, Error, Program};
+use fp_cel::program::{CompileBudget, Env, Error, Program};
 use fp_cel::value::read_any;
 use fp_cel::{Type, Val};
 use fp_object::Value;
 use serde_json::json;
 
 use print::print;
-use usual::usual;
+use usual::standard_variables;
 
-/// `int`, `list(string)`, `map(string, dyn)`, `optional(int)`, and what follows it.
+/// Parses a type such as `int`, `list(string)`, `map(string, dyn)` or `optional(int)`. Returns it
+/// and the remaining input.
 fn parse_type(text: &str) -> (Type, &str) {
     let text = text.trim_start();
     let end = text.find(['(', ')', ',', ' ']).unwrap_or(text.len());
@@ -48,7 +49,7 @@ fn parse_type(text: &str) -> (Type, &str) {
                 ("list", [item]) => Type::list(item.clone()),
                 ("map", [key, value]) => Type::map(key.clone(), value.clone()),
                 ("optional", [inner]) => Type::optional(inner.clone()),
-                _ => panic!("type {text}"),
+                _ => panic!("unknown type {text}"),
             };
             return (ty, rest);
         }
@@ -56,11 +57,11 @@ fn parse_type(text: &str) -> (Type, &str) {
     (simple, rest)
 }
 
-/// The answer to a question of the mode `expr`.
-fn answer(question: &Value) -> Value {
-    let expr = question["expr"].as_str().expect("expr");
-    let values = question["values"].as_object().cloned().unwrap_or_default();
-    let types: BTreeMap<&str, Type> = question["types"]
+/// Evaluates a test case like celoracle's `expr` mode.
+fn evaluate(case: &Value) -> Value {
+    let expr = case["expr"].as_str().expect("expr");
+    let values = case["values"].as_object().cloned().unwrap_or_default();
+    let types: BTreeMap<&str, Type> = case["types"]
         .as_object()
         .into_iter()
         .flatten()
@@ -72,31 +73,31 @@ fn answer(question: &Value) -> Value {
         .iter()
         .map(|name| Variable { name, ty: types.get(name).cloned().unwrap_or(Type::Dyn) })
         .collect();
-    let effort = Effort::default();
+    let budget = CompileBudget::default();
     let library = Library::kubernetes();
-    let env = Env { library, variables: &variables, root: None, effort: &effort };
+    let env = Env { library, variables: &variables, root: None, budget: &budget };
     let program = match Program::compile(expr, &env) {
         Ok(program) => program,
         Err(Error::Issues(text)) => return json!({ "error": text }),
-        Err(why) => {
-            return json!({ "error": format!("program instantiation failed: {why}") });
+        Err(reason) => {
+            return json!({ "error": format!("program instantiation failed: {reason}") });
         }
     };
     let bound: Vec<Val<'_>> = names.iter().map(|name| read_any(&values[*name])).collect();
-    let (out, cost) = program.eval(&bound, &Limits::per_call(&effort.patterns));
+    let (out, cost) = program.eval(&bound, &Limits::per_call(&budget.patterns));
     let range = program.cost();
-    let mut answer = json!({ "min": range.min, "max": range.max, "cost": cost });
+    let mut result = json!({ "min": range.min, "max": range.max, "cost": cost });
     match out {
-        Ok(val) => answer["value"] = print(&val, |_| None).into(),
-        Err(error) => answer["failed"] = error.to_string().into(),
+        Ok(val) => result["value"] = print(&val, |_| None).into(),
+        Err(error) => result["failed"] = error.to_string().into(),
     }
-    answer
+    result
 }
 
-/// What of the recorded answer this crate answers too.
+/// Returns the recorded result without the fields that this crate does not produce.
 fn expected(recorded: &Value) -> Value {
     let mut recorded = recorded.clone();
-    let fields = recorded.as_object_mut().expect("an answer");
+    let fields = recorded.as_object_mut().expect("an object");
     fields.remove("type");
     if fields.contains_key("error") {
         fields.remove("min");
@@ -109,19 +110,19 @@ fn check(lines: &str, generated: bool) -> (usize, Vec<String>) {
     let mut differences = Vec::new();
     let mut n = 0;
     for line in lines.lines().filter(|line| !line.is_empty()) {
-        let mut question: Value = serde_json::from_str(line).expect(line);
-        if question.get("skip").is_some() {
+        let mut case: Value = serde_json::from_str(line).expect(line);
+        if case.get("skip").is_some() {
             continue;
         }
-        let want = expected(&question["answer"].take());
+        let want = expected(&case["answer"].take());
         if generated {
-            let (types, values) = usual();
-            (question["types"], question["values"]) = (types, values);
+            let (types, values) = standard_variables();
+            (case["types"], case["values"]) = (types, values);
         }
-        let got = answer(&question);
+        let got = evaluate(&case);
         n += 1;
         if got != want {
-            let expr = question["expr"].as_str().unwrap_or_default();
+            let expr = case["expr"].as_str().unwrap_or_default();
             differences.push(format!("{expr}\n   got {got}\n  want {want}"));
         }
     }
@@ -129,10 +130,10 @@ fn check(lines: &str, generated: bool) -> (usize, Vec<String>) {
 }
 
 #[test]
-fn answers_as_kubernetes() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/oracle/cel");
+fn results_match_kubernetes() {
+    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/oracle/cel");
     let mut n_all = 0;
-    for entry in std::fs::read_dir(folder).expect(folder) {
+    for entry in std::fs::read_dir(dir).expect(dir) {
         let path = entry.expect("entry").path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if !name.starts_with("expr") {
@@ -140,24 +141,24 @@ fn answers_as_kubernetes() {
         }
         let lines = std::fs::read_to_string(&path).expect("read");
         let (n, differences) = check(&lines, name == "expr-generated.jsonl");
-        let shown = differences.join("\n");
-        assert!(differences.is_empty(), "{name}: {} of {n}\n{shown}", differences.len());
+        let report = differences.join("\n");
+        assert!(differences.is_empty(), "{name}: {} of {n}\n{report}", differences.len());
         n_all += n;
     }
-    assert!(n_all > 0, "no questions");
+    assert!(n_all > 0, "no test cases found");
 }
 
-/// The vectors of the specification (`tests/tools/celspec`), to which [`answers_as_kubernetes`]
-/// gives the answers of Kubernetes' environment: those that it answers as the specification has it.
-/// The rest needs what the environment forbids, mostly literals whose members differ in type.
+/// Counts the CEL conformance vectors (`tests/tools/celspec`) whose result matches the
+/// specification. The others need features that Kubernetes disables, mostly literals with mixed
+/// element types. [`results_match_kubernetes`] checks all of them against Kubernetes.
 #[test]
-fn conforms() {
+fn conforms_to_spec() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/oracle/cel/expr-spec.jsonl");
     let lines = std::fs::read_to_string(path).expect(path);
     let conforms = |line: &str| {
-        let question: Value = serde_json::from_str(line).expect(line);
-        let spec = question.get("spec")?;
-        let got = answer(&question);
+        let case: Value = serde_json::from_str(line).expect(line);
+        let spec = case.get("spec")?;
+        let got = evaluate(&case);
         Some(match spec.get("value") {
             Some(value) => got.get("value") == Some(value),
             None => got.get("value").is_none(),

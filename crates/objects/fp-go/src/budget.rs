@@ -1,41 +1,42 @@
-//! A limit for the work that one definition or one request causes.
+//! Limits the CPU work that a single definition or request can cause.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// A few tenths of a second of work.
+/// The default budget, equivalent to a few hundred milliseconds.
 const STEPS_MAX: u64 = 30_000_000;
 
-/// How many steps are left. A step takes about ten nanoseconds. Clones share what is left.
+/// A work budget, measured in steps of about ten nanoseconds. Clones share the remaining steps.
 #[derive(Clone, Debug)]
 pub struct Budget {
     steps_left: Rc<Cell<u64>>,
 }
 
-/// No step is left.
+/// The error returned when a [`Budget`] runs out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("takes too much work")]
-pub struct Spent;
+#[error("work budget exhausted")]
+pub struct BudgetExhausted;
 
 impl Default for Budget {
     fn default() -> Self {
-        Self::of(STEPS_MAX)
+        Self::with_steps(STEPS_MAX)
     }
 }
 
 impl Budget {
-    pub fn of(n_steps: u64) -> Self {
+    pub fn with_steps(n_steps: u64) -> Self {
         Self { steps_left: Rc::new(Cell::new(n_steps)) }
     }
 
-    /// Pays for work that is about to be done. If too few steps are left, the budget is spent.
-    pub fn take(&self, n_steps: u64) -> Result<(), Spent> {
+    /// Deducts `n_steps` before the work is done. If too few steps remain, exhausts the budget and
+    /// fails.
+    pub fn charge(&self, n_steps: u64) -> Result<(), BudgetExhausted> {
         let left = self.steps_left.get().checked_sub(n_steps);
         self.steps_left.set(left.unwrap_or(0));
-        left.map(drop).ok_or(Spent)
+        left.map(drop).ok_or(BudgetExhausted)
     }
 
-    pub fn is_spent(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.steps_left.get() == 0
     }
 }

@@ -1,19 +1,19 @@
-//! Durations as Go's `time.ParseDuration` reads them: `1h30m`, `-1.5s`, `250ms`, `0`.
+//! Parses durations like Go's `time.ParseDuration`: `1h30m`, `-1.5s`, `250ms`, `0`.
 
 use crate::time::quote;
 
-/// Why a text is no duration, in Go's words.
+/// A duration parse error. The messages match Go's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("time: invalid duration {}", quote(.0.as_bytes()))]
     Malformed(String),
     #[error("time: missing unit in duration {}", quote(.0.as_bytes()))]
-    NoUnit(String),
+    MissingUnit(String),
     #[error("time: unknown unit {} in duration {}", quote(.unit.as_bytes()), quote(.text.as_bytes()))]
-    Unit { unit: String, text: String },
+    UnknownUnit { unit: String, text: String },
 }
 
-/// The nanoseconds of a duration.
+/// Parses a duration into nanoseconds.
 pub fn parse(text: &str) -> Result<i64, Error> {
     let malformed = || Error::Malformed(text.to_owned());
     let (negative, mut rest) = match text.as_bytes().first() {
@@ -43,19 +43,21 @@ pub fn parse(text: &str) -> Result<i64, Error> {
         }
         let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
         let nanos = match &after[..end] {
-            "" => return Err(Error::NoUnit(text.to_owned())),
+            "" => return Err(Error::MissingUnit(text.to_owned())),
             "ns" => 1,
             "us" | "\u{b5}s" | "\u{3bc}s" => 1_000,
             "ms" => 1_000_000,
             "s" => 1_000_000_000,
             "m" => 60_000_000_000,
             "h" => 3_600_000_000_000,
-            unit => return Err(Error::Unit { unit: unit.to_owned(), text: text.to_owned() }),
+            unit => {
+                return Err(Error::UnknownUnit { unit: unit.to_owned(), text: text.to_owned() });
+            }
         };
         rest = &after[end..];
         total = whole_value
             .checked_mul(nanos)
-            .and_then(|value| value.checked_add(scaled(fraction, nanos)))
+            .and_then(|value| value.checked_add(scale_fraction(fraction, nanos)))
             .filter(|value| *value <= 1 << 63)
             .and_then(|value| total.checked_add(value))
             .filter(|total| *total <= 1 << 63)
@@ -68,13 +70,13 @@ pub fn parse(text: &str) -> Result<i64, Error> {
     .ok_or_else(malformed)
 }
 
-/// The duration of a text that may not be negative.
-pub fn parse_positive(text: &str) -> Option<std::time::Duration> {
+/// Parses a duration, returning `None` if it is invalid or negative.
+pub fn parse_non_negative(text: &str) -> Option<std::time::Duration> {
     Some(std::time::Duration::from_nanos(u64::try_from(parse(text).ok()?).ok()?))
 }
 
-/// The part of `unit` that decimal digits make, cut; digits past what fits are dropped.
-fn scaled(digits: &str, unit: u64) -> u64 {
+/// Returns `0.<digits> * unit`, truncated. Ignores digits that would overflow.
+fn scale_fraction(digits: &str, unit: u64) -> u64 {
     let (mut value, mut scale) = (0u64, 1f64);
     for digit in digits.bytes() {
         let Some(next) = value.checked_mul(10).and_then(|v| v.checked_add(u64::from(digit - b'0')))
@@ -99,8 +101,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_as_go() {
-        // The answers are those of Go 1.26.
+    fn parses_like_go() {
+        // The expected values come from Go 1.26.
         for (text, want) in [
             ("0", "0"),
             ("+0", "0"),
@@ -131,7 +133,7 @@ mod tests {
             let got = parse(text).map_or_else(|e| e.to_string(), |nanos| nanos.to_string());
             assert_eq!(got, want, "{text}");
         }
-        assert_eq!(parse_positive("1ms"), Some(std::time::Duration::from_millis(1)));
-        assert_eq!(parse_positive("-1ms"), None);
+        assert_eq!(parse_non_negative("1ms"), Some(std::time::Duration::from_millis(1)));
+        assert_eq!(parse_non_negative("-1ms"), None);
     }
 }

@@ -11,5 +11,5 @@ pub mod strfmt;
 pub mod time;
 pub mod url;
 
-pub use budget::{Budget, Spent};
+pub use budget::{Budget, BudgetExhausted};
 pub use print::{display_float, is_print, json_float, quote, quote_byte, quote_bytes, type_of};

@@ -1,15 +1,15 @@
-//! Addresses and prefixes as Go's `net/netip` reads and words them.
+//! Parses IP addresses and prefixes with the same rules and error messages as Go's `net/netip`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::quote;
 
-/// Reads an address and, of IPv6, its zone. The error is Go's text.
+/// Parses an address and returns it with its IPv6 zone, which may be empty.
 pub fn parse_addr(text: &str) -> Result<(IpAddr, &str), String> {
     let error = |msg: &str| Err(format!("ParseAddr({}): {msg}", quote(text)));
     match text.bytes().find(|b| matches!(b, b'.' | b':' | b'%')) {
         Some(b'.') => {
-            let octets = parse_octets(text).map_err(|why| why.text(text))?;
+            let octets = parse_octets(text).map_err(|reason| reason.into_message(text))?;
             Ok((Ipv4Addr::from(octets).into(), ""))
         }
         Some(b':') => {
@@ -18,7 +18,7 @@ pub fn parse_addr(text: &str) -> Result<(IpAddr, &str), String> {
                 Some(parts) => parts,
                 None => (text, ""),
             };
-            let bytes = parse_v6(address).map_err(|why| why.text(text))?;
+            let bytes = parse_v6(address).map_err(|reason| reason.into_message(text))?;
             Ok((Ipv6Addr::from(bytes).into(), zone))
         }
         Some(_) => error("missing IPv6 address"),
@@ -26,22 +26,22 @@ pub fn parse_addr(text: &str) -> Result<(IpAddr, &str), String> {
     }
 }
 
-/// Why an address does not parse, and from where on if that is told.
-struct Why<'a> {
+/// An address parse error. `at` is the remaining input, or empty if Go does not report it.
+struct ParseAddrError<'a> {
     msg: &'static str,
     at: &'a str,
 }
 
-impl Why<'_> {
-    fn text(self, whole: &str) -> String {
+impl ParseAddrError<'_> {
+    fn into_message(self, input: &str) -> String {
         let at =
             if self.at.is_empty() { String::new() } else { format!(" (at {})", quote(self.at)) };
-        format!("ParseAddr({}): {}{at}", quote(whole), self.msg)
+        format!("ParseAddr({}): {}{at}", quote(input), self.msg)
     }
 }
 
-fn parse_octets(text: &str) -> Result<[u8; 4], Why<'_>> {
-    let error = |msg, at| Err(Why { msg, at });
+fn parse_octets(text: &str) -> Result<[u8; 4], ParseAddrError<'_>> {
+    let error = |msg, at| Err(ParseAddrError { msg, at });
     let mut octets = [0; 4];
     let (mut value, mut n_digits, mut octet) = (0_u32, 0, 0);
     for (i, c) in text.char_indices() {
@@ -77,8 +77,8 @@ fn parse_octets(text: &str) -> Result<[u8; 4], Why<'_>> {
     Ok(octets)
 }
 
-fn parse_v6(text: &str) -> Result<[u8; 16], Why<'_>> {
-    let error = |msg, at| Err(Why { msg, at });
+fn parse_v6(text: &str) -> Result<[u8; 16], ParseAddrError<'_>> {
+    let error = |msg, at| Err(ParseAddrError { msg, at });
     let mut bytes = [0; 16];
     let mut ellipsis = None;
     let mut rest = text;
@@ -152,20 +152,20 @@ fn parse_v6(text: &str) -> Result<[u8; 16], Why<'_>> {
     }
 }
 
-/// An address and how many of its leading bits count. Equal with all bits of the address.
+/// An address and a prefix length. Equality compares the whole address, including the host bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Prefix {
     pub addr: IpAddr,
     pub bits: u8,
 }
 
-/// Reads `10.0.0.0/8`. The error is Go's text.
+/// Parses a prefix such as `10.0.0.0/8`.
 pub fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let error = |msg: String| Err(format!("netip.ParsePrefix({}): {msg}", quote(text)));
     let Some((address, bits)) = text.rsplit_once('/') else { return error("no '/'".into()) };
     let (addr, zone) = match parse_addr(address) {
         Ok(found) => found,
-        Err(why) => return error(why),
+        Err(reason) => return error(reason),
     };
     if !zone.is_empty() {
         return error("IPv6 zones cannot be present in a prefix".into());
@@ -176,7 +176,7 @@ pub fn parse_prefix(text: &str) -> Result<Prefix, String> {
         || (bits.len() > 1 && bits.starts_with('0'))
         || bits.parse::<i64>().is_err()
     {
-        // One sign alone is refused as well; a sign and a digit are two characters.
+        // Go also rejects a sign, with or without digits after it.
         return bad();
     }
     match bits.parse::<u8>() {
@@ -203,18 +203,18 @@ fn mask(addr: IpAddr, bits: u8) -> IpAddr {
 }
 
 impl Prefix {
-    /// The prefix with the bits that do not count set to zero.
+    /// Returns the prefix with its host bits cleared.
     #[must_use]
     pub fn masked(self) -> Self {
         Self { addr: mask(self.addr, self.bits), bits: self.bits }
     }
 
-    /// Whether it includes an address, which is then of its family.
+    /// Returns whether the prefix contains `addr`. Addresses of the other IP family never match.
     pub fn contains(self, addr: IpAddr) -> bool {
         addr.is_ipv4() == self.addr.is_ipv4() && mask(addr, self.bits) == self.masked().addr
     }
 
-    /// Whether it includes all of another.
+    /// Returns whether the prefix contains every address in `other`.
     pub fn covers(self, other: Self) -> bool {
         self.bits <= other.bits && self.contains(other.addr)
     }
@@ -231,7 +231,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_as_go() {
+    fn parses_addresses_like_go() {
         for (text, want) in [
             ("192.168.0.1", "192.168.0.1"),
             ("2001:DB8::68", "2001:db8::68"),
@@ -276,15 +276,15 @@ mod tests {
             let got = match parse_addr(text) {
                 Ok((addr, "")) => addr.to_string(),
                 Ok((addr, zone)) => format!("{addr} zone {zone}"),
-                Err(why) => why,
+                Err(reason) => reason,
             };
             assert_eq!(got, want);
         }
     }
 
     #[test]
-    fn prefixes_as_go() {
-        let error = |text: &str, why: &str| format!("netip.ParsePrefix({text:?}): {why}");
+    fn parses_prefixes_like_go() {
+        let error = |text: &str, reason: &str| format!("netip.ParsePrefix({text:?}): {reason}");
         for (text, want) in [
             ("192.168.3.1/24", "192.168.3.0/24".to_owned()),
             ("2001:db8::1/32", "2001:db8::/32".to_owned()),
@@ -296,7 +296,7 @@ mod tests {
             ("10.0.0.0/03", error("10.0.0.0/03", "bad bits after slash: \"03\"")),
             ("fe80::1%a/64", error("fe80::1%a/64", "IPv6 zones cannot be present in a prefix")),
         ] {
-            let got = parse_prefix(text).map_or_else(|why| why, |p| p.masked().to_string());
+            let got = parse_prefix(text).map_or_else(|reason| reason, |p| p.masked().to_string());
             assert_eq!(got, want);
         }
         let p = |text| parse_prefix(text).expect("a prefix");

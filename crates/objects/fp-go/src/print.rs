@@ -7,11 +7,12 @@ use regex::Regex;
 
 use serde_json::Value;
 
-/// Go's `strconv.IsPrint` beyond ASCII: letters, marks, numbers, punctuation, symbols.
+/// The non-ASCII characters that Go's `strconv.IsPrint` accepts: letters, marks, numbers,
+/// punctuation and symbols.
 static PRINTABLE: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"^[\p{L}\p{M}\p{N}\p{P}\p{S}]$").expect("a fixed pattern"));
+    LazyLock::new(|| Regex::new(r"^[\p{L}\p{M}\p{N}\p{P}\p{S}]$").expect("the pattern is valid"));
 
-/// `%T` of what Go decodes a JSON value to.
+/// Returns the name (`%T`) of the Go type that a JSON value decodes to.
 pub fn type_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
@@ -24,10 +25,11 @@ pub fn type_of(value: &Value) -> &'static str {
     }
 }
 
-/// So many more digits tell whether a double ends where it seems to.
+/// The number of extra digits printed to check whether a float is exactly halfway between two
+/// decimal representations.
 const TIE_DIGITS: usize = 40;
 
-/// `strconv.Quote`: the `%q` of a string.
+/// Quotes a string like `strconv.Quote` (`%q`).
 pub fn quote(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
@@ -38,7 +40,7 @@ pub fn quote(text: &str) -> String {
     out
 }
 
-/// The `%q` of a string that need not be UTF-8.
+/// Like [`quote`], but accepts invalid UTF-8.
 pub fn quote_bytes(bytes: &[u8]) -> String {
     let mut out = String::from("\"");
     for chunk in bytes.utf8_chunks() {
@@ -46,7 +48,7 @@ pub fn quote_bytes(bytes: &[u8]) -> String {
             push_quoted(&mut out, c);
         }
         for byte in chunk.invalid() {
-            write!(out, "\\x{byte:02x}").expect("a String takes all");
+            write!(out, "\\x{byte:02x}").expect("writing to a String cannot fail");
         }
     }
     out.push('"');
@@ -65,16 +67,18 @@ fn push_quoted(out: &mut String, c: char) {
         '\r' => out.push_str("\\r"),
         '\t' => out.push_str("\\t"),
         '\x0b' => out.push_str("\\v"),
-        '\0'..='\x1f' | '\x7f' => write!(out, "\\x{:02x}", c as u32).expect("a String takes all"),
+        '\0'..='\x1f' | '\x7f' => {
+            write!(out, "\\x{:02x}", c as u32).expect("writing to a String cannot fail")
+        }
         _ if is_print(c) => out.push(c),
         _ if (c as u32) < 0x10000 => {
-            write!(out, "\\u{:04x}", c as u32).expect("a String takes all")
+            write!(out, "\\u{:04x}", c as u32).expect("writing to a String cannot fail")
         }
-        _ => write!(out, "\\U{:08x}", c as u32).expect("a String takes all"),
+        _ => write!(out, "\\U{:08x}", c as u32).expect("writing to a String cannot fail"),
     }
 }
 
-/// `unicode.IsPrint`.
+/// Equivalent to `unicode.IsPrint`.
 pub fn is_print(c: char) -> bool {
     if c.is_ascii() {
         (' '..='~').contains(&c)
@@ -83,7 +87,7 @@ pub fn is_print(c: char) -> bool {
     }
 }
 
-/// A byte as Go's JSON scanner names it: `'x'`, `'\n'`, `'"'`.
+/// Quotes a byte as in the error messages of Go's JSON scanner: `'x'`, `'\n'`, `'"'`.
 pub fn quote_byte(byte: u8) -> String {
     match byte {
         b'\'' => "'\\''".into(),
@@ -97,27 +101,28 @@ pub fn quote_byte(byte: u8) -> String {
     }
 }
 
-/// A finite float as `encoding/json` writes it: `1`, `0.000001`, `1e-7`, `1e+21`.
+/// Formats a finite float like `encoding/json`: `1`, `0.000001`, `1e-7`, `1e+21`.
 pub fn json_float(value: f64) -> String {
-    float(value, -6..21, 1)
+    format_float(value, -6..21, 1)
 }
 
-/// A finite float as `%v` prints it: `1`, `0.0001`, `1e-05`, `1e+06`.
+/// Formats a finite float like `%v`: `1`, `0.0001`, `1e-05`, `1e+06`.
 pub fn display_float(value: f64) -> String {
-    // The shortest form counts as six digits of precision: `strconv/ftoa.go`.
-    float(value, -4..6, 2)
+    // Go assumes a precision of 6 when it picks the notation for the shortest form
+    // (`strconv/ftoa.go`).
+    format_float(value, -4..6, 2)
 }
 
-/// The shortest digits that read back as a finite float: `1.25e-7`. Of two that are equally near
-/// Go takes the even one, the standard library the upper.
-fn scientific(value: f64) -> String {
+/// Formats a finite float in scientific notation with the fewest digits that round-trip: `1.25e-7`.
+/// Ties round to even as in Go, whereas Rust's standard library rounds them up.
+fn format_scientific(value: f64) -> String {
     let upper = format!("{value:e}");
     let (mantissa, exponent) = upper.split_once('e').expect("the scientific form has an exponent");
     let Some(last @ (b'1' | b'3' | b'5' | b'7' | b'9')) = mantissa.bytes().last() else {
         return upper;
     };
     let lower = format!("{}{}e{exponent}", &mantissa[..mantissa.len() - 1], char::from(last - 1));
-    // Only doubles of seventeen digits lie in the middle between two texts.
+    // Only floats with about 17 significant digits can be exactly halfway between two candidates.
     let n_decimals = mantissa.len() - mantissa.find('.').map_or(mantissa.len(), |at| at + 1);
     let is_tie = n_decimals >= 15 && {
         let exact = format!("{value:.0$e}", n_decimals + TIE_DIGITS);
@@ -127,10 +132,12 @@ fn scientific(value: f64) -> String {
     if is_tie && lower.parse() == Ok(value) { lower } else { upper }
 }
 
-/// Shortest digits, plain where the exponent lies in `plain`, else scientific with a negative
-/// exponent padded to `pad` digits. Digits beyond the shortest are zeros, as in Go.
-fn float(value: f64, plain: std::ops::Range<i32>, pad: usize) -> String {
-    let text = scientific(value);
+/// Formats a float with the fewest digits that round-trip.
+///
+/// If the exponent is within `plain`, uses decimal notation and fills with zeros as Go does.
+/// Otherwise uses scientific notation and pads a negative exponent to `pad` digits.
+fn format_float(value: f64, plain: std::ops::Range<i32>, pad: usize) -> String {
+    let text = format_scientific(value);
     let (mantissa, exponent) = text.split_once('e').expect("the scientific form has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is a number");
     if !plain.contains(&exponent) {
@@ -158,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quotes_as_go() {
+    fn quotes_like_go() {
         for (text, want) in [
             ("a b", r#""a b""#),
             ("a\"\\", r#""a\"\\""#),
@@ -174,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn prints_floats_as_go() {
+    fn formats_floats_like_go() {
         for (value, json, display) in [
             (0.0, "0", "0"),
             (-0.0, "-0", "-0"),

@@ -1,7 +1,6 @@
 //! `resource.Quantity`: exact decimal amounts with SI, binary or exponent suffixes.
 //!
-//! Like Go's, a quantity that was written in canonical form (or near it: `+2`, `1.`, `1.1e1`) is
-//! printed as it was written.
+//! As in Go, input that is canonical or nearly so (`+2`, `1.`, `1.1e1`) is printed back unchanged.
 
 mod arithmetic;
 mod decimal;
@@ -13,17 +12,18 @@ pub use self::decimal::Error;
 use self::decimal::{Decimal, MIN_EXPONENT};
 use serde_json::Value;
 
-/// Fewer digits than this and Go keeps the text (`maxInt64Factors`).
-const FAST_DIGITS: usize = 18;
+/// The maximum number of digits for Go's fast path, which can preserve the input text
+/// (`maxInt64Factors`).
+const FAST_PATH_DIGITS_MAX: usize = 18;
 
-/// An amount. Equal and ordered by value, not by text; printed in canonical form.
+/// A quantity. It is compared by value and printed in canonical form.
 #[derive(Clone, Debug)]
 pub struct Quantity {
     amount: Decimal,
     notation: Notation,
-    /// What it was written as, where Go would keep it.
+    /// The original text, if Go would preserve it.
     text: Option<String>,
-    form: Form,
+    repr: Repr,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,14 +37,14 @@ enum Notation {
 }
 
 impl Quantity {
-    /// Reads text such as `100m`, `1.5Gi`, `1e3`.
+    /// Parses a quantity such as `100m`, `1.5Gi` or `1e3`.
     pub fn parse(text: &str) -> Result<Self, Error> {
         if text.is_empty() {
             return Err(Error::Format);
         }
-        let parts = Parts::split(text)?;
+        let parts = QuantityParts::split(text)?;
         let (binary_exponent, exponent, notation) =
-            read_suffix(parts.suffix).ok_or(Error::Suffix)?;
+            parse_suffix(parts.suffix).ok_or(Error::Suffix)?;
         let digits = [parts.whole, parts.fraction].concat();
         let n_fraction = i32::try_from(parts.fraction.len()).map_err(|_| Error::Format)?;
         let exponent = exponent.checked_sub(n_fraction).ok_or(Error::Suffix)?;
@@ -54,22 +54,22 @@ impl Quantity {
         }
         let text = keeps_text(&parts, &digits, notation, exponent, binary_exponent)
             .then(|| text.to_owned());
-        if let Some(form) = int_form(&parts, &digits, notation, exponent, binary_exponent) {
-            return Ok(Self { amount, notation, text, form });
+        if let Some(repr) = int_repr(&parts, &digits, notation, exponent, binary_exponent) {
+            return Ok(Self { amount, notation, text, repr });
         }
         if !parts.has_digits {
             return Err(Error::Numeric);
         }
         amount.round_up();
-        // Rounding leaves nine decimals, but to a zero.
+        // Go rounds non-zero amounts to nine decimal places.
         let mut scale = if amount.digits.is_empty() { exponent.saturating_neg() } else { 9 };
-        if notation == Notation::Binary && amount.cap() {
+        if notation == Notation::Binary && amount.clamp_to_i64() {
             scale = 0;
         }
-        Ok(Self { amount, notation, text, form: Form::Dec { scale } })
+        Ok(Self { amount, notation, text, repr: Repr::Dec { scale } })
     }
 
-    /// Reads a JSON value: text, or a number by its digits.
+    /// Parses a JSON string or number.
     pub fn from_json(value: &Value) -> Result<Self, Error> {
         match value {
             Value::String(text) => Self::parse(text.trim()),
@@ -81,7 +81,7 @@ impl Quantity {
         }
     }
 
-    /// -1, 0 or 1.
+    /// Returns -1, 0 or 1 depending on the sign.
     pub fn signum(&self) -> i32 {
         match (self.amount.digits.is_empty(), self.amount.is_negative) {
             (true, _) => 0,
@@ -90,37 +90,39 @@ impl Quantity {
         }
     }
 
-    /// Whether it has no fractional part.
+    /// Returns `true` if there is no fractional part.
     pub fn is_integer(&self) -> bool {
         self.amount.exponent >= 0
     }
 }
 
-/// The amount as Go holds it when it is small (the fast path of `ParseQuantity`).
-fn int_form(
-    parts: &Parts<'_>,
+/// Returns the `int64` representation if the fast path of `ParseQuantity` applies.
+fn int_repr(
+    parts: &QuantityParts<'_>,
     digits: &str,
     notation: Notation,
     exponent: i32,
     binary_exponent: u32,
-) -> Option<Form> {
+) -> Option<Repr> {
     let fits = match notation {
-        Notation::Binary => parts.fraction.is_empty() && n_binary(parts, binary_exponent) <= 15,
-        _ => digits.len() <= FAST_DIGITS && exponent >= MIN_EXPONENT,
+        Notation::Binary => {
+            parts.fraction.is_empty() && estimate_decimal_digits(parts, binary_exponent) <= 15
+        }
+        _ => digits.len() <= FAST_PATH_DIGITS_MAX && exponent >= MIN_EXPONENT,
     };
     let value: i64 = digits.parse().ok().filter(|_| fits)?;
     let value = value.checked_mul(1_i64.checked_shl(binary_exponent)?)?;
-    Some(Form::Int { value: if parts.is_negative { -value } else { value }, scale: exponent })
+    Some(Repr::Int { value: if parts.is_negative { -value } else { value }, scale: exponent })
 }
 
-/// About how many decimal digits the product of the number and its binary suffix has.
-fn n_binary(parts: &Parts<'_>, binary_exponent: u32) -> usize {
+/// Estimates the number of decimal digits after applying the binary suffix.
+fn estimate_decimal_digits(parts: &QuantityParts<'_>, binary_exponent: u32) -> usize {
     parts.whole.len() + (binary_exponent * 3 / 10) as usize + 1
 }
 
-/// Whether Go prints these very characters again (the fast path of `ParseQuantity`).
+/// Returns whether the fast path of `ParseQuantity` would preserve the input text.
 fn keeps_text(
-    parts: &Parts<'_>,
+    parts: &QuantityParts<'_>,
     digits: &str,
     notation: Notation,
     exponent: i32,
@@ -128,11 +130,13 @@ fn keeps_text(
 ) -> bool {
     match notation {
         Notation::Binary => {
-            let is_odd_enough = digits.parse::<u64>().is_ok_and(|d| d & 7 != 0);
-            parts.fraction.is_empty() && n_binary(parts, binary_exponent) <= 15 && is_odd_enough
+            let is_not_multiple_of_8 = digits.parse::<u64>().is_ok_and(|d| d & 7 != 0);
+            parts.fraction.is_empty()
+                && estimate_decimal_digits(parts, binary_exponent) <= 15
+                && is_not_multiple_of_8
         }
         _ => {
-            digits.len() <= FAST_DIGITS
+            digits.len() <= FAST_PATH_DIGITS_MAX
                 && exponent >= MIN_EXPONENT
                 && exponent % 3 == 0
                 && !digits.ends_with("000")
@@ -141,8 +145,9 @@ fn keeps_text(
     }
 }
 
-/// The pieces of the text; `whole` has no leading zeros but is never empty.
-struct Parts<'a> {
+/// The components of a quantity string. `whole` has its leading zeros stripped, and is `0` if
+/// nothing remains.
+struct QuantityParts<'a> {
     is_negative: bool,
     has_digits: bool,
     whole: &'a str,
@@ -150,21 +155,21 @@ struct Parts<'a> {
     suffix: &'a str,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> QuantityParts<'a> {
     fn split(text: &'a str) -> Result<Self, Error> {
         let (is_negative, rest) = match text.as_bytes().first() {
             Some(b'-') => (true, &text[1..]),
             Some(b'+') => (false, &text[1..]),
             _ => (false, text),
         };
-        let digits_of = |text: &'a str| {
+        let split_digits = |text: &'a str| {
             let len = text.bytes().position(|b| !b.is_ascii_digit()).unwrap_or(text.len());
             text.split_at(len)
         };
         let has_zeros = rest.starts_with('0');
-        let (whole, rest) = digits_of(rest.trim_start_matches('0'));
+        let (whole, rest) = split_digits(rest.trim_start_matches('0'));
         let (fraction, suffix) = match rest.strip_prefix('.') {
-            Some(rest) => digits_of(rest),
+            Some(rest) => split_digits(rest),
             None => ("", rest),
         };
         let letters =
@@ -198,8 +203,8 @@ const DECIMAL_SUFFIXES: [(&str, i32); 10] = [
 ];
 const BINARY_SUFFIXES: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
-/// The power of two, the power of ten, and the notation.
-fn read_suffix(suffix: &str) -> Option<(u32, i32, Notation)> {
+/// Parses a suffix into its power of two, power of ten and notation.
+fn parse_suffix(suffix: &str) -> Option<(u32, i32, Notation)> {
     if let Some((_, exponent)) = DECIMAL_SUFFIXES.iter().find(|(s, _)| *s == suffix) {
         return Some((0, *exponent, Notation::Decimal));
     }
@@ -210,7 +215,7 @@ fn read_suffix(suffix: &str) -> Option<(u32, i32, Notation)> {
     Some((0, exponent, Notation::Exponent))
 }
 
-/// Digits, the highest first.
+/// Expects the most significant digit first.
 fn is_below_1024(digits: &[u8]) -> bool {
     digits.len() < 4 || (digits.len() == 4 && *digits < [1, 0, 2, 4][..])
 }
@@ -222,7 +227,7 @@ impl fmt::Display for Quantity {
         }
         let sign = if self.amount.is_negative { "-" } else { "" };
         if self.notation == Notation::Binary
-            && let Some(mut whole) = self.amount.whole().filter(|w| !is_below_1024(w))
+            && let Some(mut whole) = self.amount.integer_digits().filter(|w| !is_below_1024(w))
         {
             let mut suffix = "";
             for next in BINARY_SUFFIXES {
@@ -235,13 +240,13 @@ impl fmt::Display for Quantity {
         if self.amount.digits.is_empty() {
             return f.write_str("0");
         }
-        let spare = self.amount.exponent.rem_euclid(3);
-        let exponent = self.amount.exponent - spare;
+        let n_zeros = self.amount.exponent.rem_euclid(3);
+        let exponent = self.amount.exponent - n_zeros;
         f.write_str(sign)?;
         for digit in &self.amount.digits {
             write!(f, "{digit}")?;
         }
-        f.write_str(&"0".repeat(spare as usize))?;
+        f.write_str(&"0".repeat(n_zeros as usize))?;
         let suffix = DECIMAL_SUFFIXES.iter().find(|(_, e)| *e == exponent);
         match (self.notation, suffix) {
             (_, Some(("", _))) => Ok(()),
@@ -269,22 +274,22 @@ impl Ord for Quantity {
     fn cmp(&self, other: &Self) -> Ordering {
         let by_sign = self.signum().cmp(&other.signum());
         by_sign.then_with(|| {
-            let by_size = self.amount.cmp_size(&other.amount);
-            if self.amount.is_negative { by_size.reverse() } else { by_size }
+            let by_magnitude = self.amount.cmp_magnitude(&other.amount);
+            if self.amount.is_negative { by_magnitude.reverse() } else { by_magnitude }
         })
     }
 }
 
-/// How Go would hold the amount.
+/// The representation that Go would use for an amount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum Repr {
     /// `value * 10^scale`, not reduced.
     Int { value: i64, scale: i32 },
-    /// So many decimals after the point.
+    /// A decimal with `scale` digits after the point.
     Dec { scale: i32 },
 }
 
-impl Form {
+impl Repr {
     fn decimals(self) -> i32 {
         match self {
             Self::Int { scale, .. } => scale.saturating_neg(),
@@ -297,9 +302,9 @@ impl Form {
 mod tests {
     use super::*;
 
-    /// What Go's `ParseQuantity` and `MarshalJSON` make of them.
+    /// The expected values come from Go's `ParseQuantity` and `MarshalJSON`.
     #[test]
-    fn canonical_as_go() {
+    fn canonicalizes_like_go() {
         let format = Error::Format.to_string();
         let suffix = Error::Suffix.to_string();
         let numeric = Error::Numeric.to_string();

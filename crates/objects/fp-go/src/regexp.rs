@@ -1,7 +1,7 @@
-//! Go's regular expressions (RE2 syntax, package `regexp`): the same language, refused where Go
-//! refuses, and with a limit for the work.
+//! Regular expressions that accept and reject the same syntax as Go's `regexp` package (RE2).
 //!
-//! Patterns and texts come from tenants. A [`Budget`] pays for compiling and for matching.
+//! Patterns and inputs come from tenants, so both compiling and matching are charged to a
+//! [`Budget`].
 
 mod automaton;
 mod syntax;
@@ -17,13 +17,13 @@ pub use self::automaton::Regex;
 pub use self::syntax::TOO_LARGE;
 use crate::Budget;
 
-/// How deep groups may nest (Go's `maxHeight`).
-const MAX_GROUPS: u32 = 250;
-/// Reading a byte of a pattern.
-const STEPS_OF_BYTE: u64 = 20;
+/// The maximum nesting depth of groups (Go's `maxHeight`).
+const GROUP_DEPTH_MAX: u32 = 250;
+/// The cost of parsing one byte of a pattern.
+const STEPS_PER_BYTE: u64 = 20;
 
-/// The patterns of one definition or one request, which share a budget. Each is compiled once.
-/// Clones share them, too.
+/// A cache of the compiled patterns of one definition or request, all charged to the same budget.
+/// Clones share the cache and the budget.
 #[derive(Clone, Debug, Default)]
 pub struct Patterns {
     budget: Budget,
@@ -40,31 +40,31 @@ impl Patterns {
     }
 
     pub fn compile(&self, pattern: &str) -> Result<Arc<Regex>, String> {
-        if let Some(known) = self.compiled.borrow().get(pattern) {
-            return Ok(known.clone());
+        if let Some(cached) = self.compiled.borrow().get(pattern) {
+            return Ok(cached.clone());
         }
         let regex = Arc::new(compile(pattern, &self.budget)?);
-        self.keep(pattern, &regex);
+        self.insert(pattern, &regex);
         Ok(regex)
     }
 
-    /// Adds a pattern that was compiled before.
-    pub fn keep(&self, pattern: &str, regex: &Arc<Regex>) {
+    /// Adds an already compiled pattern to the cache.
+    pub fn insert(&self, pattern: &str, regex: &Arc<Regex>) {
         self.compiled.borrow_mut().entry(pattern.into()).or_insert_with(|| regex.clone());
     }
 }
 
-/// Compiles a Go pattern; the error reads like Go's.
+/// Compiles a Go pattern. Error messages follow Go's format.
 pub fn compile(pattern: &str, budget: &Budget) -> Result<Regex, String> {
-    let failed = |why: &dyn std::fmt::Display| format!("error parsing regexp: {why}");
-    let too_large = |_| failed(&TOO_LARGE);
-    budget.take(pattern.len() as u64 * STEPS_OF_BYTE).map_err(too_large)?;
-    let rewritten = syntax::rewrite(pattern, budget).map_err(|why| failed(&why))?;
-    let parsed = ParserBuilder::new().nest_limit(MAX_GROUPS).build().parse(&rewritten);
+    let parse_error = |reason: &dyn std::fmt::Display| format!("error parsing regexp: {reason}");
+    let too_large = |_| parse_error(&TOO_LARGE);
+    budget.charge(pattern.len() as u64 * STEPS_PER_BYTE).map_err(too_large)?;
+    let rewritten = syntax::rewrite(pattern, budget).map_err(|reason| parse_error(&reason))?;
+    let parsed = ParserBuilder::new().nest_limit(GROUP_DEPTH_MAX).build().parse(&rewritten);
     let parsed = parsed.map_err(|error| {
         let text = error.to_string();
-        let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        failed(&format_args!("{why}: `{pattern}`"))
+        let reason = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+        parse_error(&format_args!("{reason}: `{pattern}`"))
     })?;
     Regex::new(&parsed, budget).map_err(too_large)
 }

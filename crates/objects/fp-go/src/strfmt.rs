@@ -1,4 +1,4 @@
-//! Formats of text that schemas and expressions share, with the rules of kube-openapi's `strfmt`.
+//! String format checks shared by schemas and CEL expressions. They follow kube-openapi's `strfmt`.
 
 use std::sync::LazyLock;
 
@@ -6,12 +6,12 @@ use regex::Regex;
 
 static TIME_OF_DAY: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"^([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|([+-][0-9]{2}:[0-9]{2}))$")
-        .expect("a fixed pattern")
+        .expect("the pattern is valid")
 });
 
-/// Of the version, by its digit, if one is asked for.
+/// Returns whether `text` is a UUID. If `version` is given, the version digit must match it.
 pub fn is_uuid(text: &str, version: Option<char>) -> bool {
-    // Eight, four, four, four and twelve digits, each dash optional.
+    // Groups of 8-4-4-4-12 hex digits. Each dash is optional.
     let mut rest = text;
     let mut digits = String::with_capacity(32);
     for (i, n) in [8, 4, 4, 4, 12].into_iter().enumerate() {
@@ -25,12 +25,12 @@ pub fn is_uuid(text: &str, version: Option<char>) -> bool {
         digits.push_str(part);
         rest = &rest[n..];
     }
-    let at = |i: usize| digits.as_bytes()[i] as char;
-    let variant_ok = !matches!(version, Some('4' | '5')) || "89abAB".contains(at(16));
-    rest.is_empty() && version.is_none_or(|v| at(12) == v) && variant_ok
+    let digit_at = |i: usize| digits.as_bytes()[i] as char;
+    let variant_ok = !matches!(version, Some('4' | '5')) || "89abAB".contains(digit_at(16));
+    rest.is_empty() && version.is_none_or(|v| digit_at(12) == v) && variant_ok
 }
 
-/// Standard, padded, and not empty.
+/// Returns whether `text` is non-empty, padded, standard base64.
 pub fn is_base64(text: &str) -> bool {
     let bytes = text.as_bytes();
     if bytes.is_empty() || !bytes.len().is_multiple_of(4) {
@@ -43,7 +43,7 @@ pub fn is_base64(text: &str) -> bool {
             .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'/'))
 }
 
-/// `2024-02-29`.
+/// Returns whether `text` is a valid date such as `2024-02-29`.
 pub fn is_date(text: &str) -> bool {
     let bytes = text.as_bytes();
     if bytes.len() != 10 || bytes[4] != b'-' || bytes[7] != b'-' {
@@ -66,7 +66,8 @@ pub fn is_date(text: &str) -> bool {
     (1..=days).contains(&day)
 }
 
-/// RFC 3339 in either case, as loose about the zone as Kubernetes is.
+/// Returns whether `text` is an RFC 3339 timestamp. Like Kubernetes, ignores case and does not
+/// range-check the offset.
 pub fn is_date_time(text: &str) -> bool {
     let lower = text.to_lowercase();
     let mut parts = lower.split('t');
@@ -74,20 +75,20 @@ pub fn is_date_time(text: &str) -> bool {
     if !is_date(date) {
         return false;
     }
-    let Some(found) = TIME_OF_DAY.captures(time) else { return false };
-    found[1] <= *"23" && found[2] <= *"59" && found[3] <= *"59"
+    let Some(captures) = TIME_OF_DAY.captures(time) else { return false };
+    captures[1] <= *"23" && captures[2] <= *"59" && captures[3] <= *"59"
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    type Holds = fn(&str) -> bool;
+    type Validator = fn(&str) -> bool;
 
     #[test]
     fn formats() {
         let uuid = |t: &str| is_uuid(t, None);
-        let cases: [(Holds, &[&str], &[&str]); 4] = [
+        let cases: [(Validator, &[&str], &[&str]); 4] = [
             (
                 uuid,
                 &["123e4567-e89b-12d3-a456-426614174000", "123E4567e89b12d3a456426614174000"],
@@ -101,9 +102,9 @@ mod tests {
                 &["2024-01-01T24:00:00Z", "2024-01-01"],
             ),
         ];
-        for (holds, good, bad) in cases {
-            assert!(good.iter().all(|t| holds(t)), "{good:?}");
-            assert!(!bad.iter().any(|t| holds(t)), "{bad:?}");
+        for (is_valid, good, bad) in cases {
+            assert!(good.iter().all(|t| is_valid(t)), "{good:?}");
+            assert!(!bad.iter().any(|t| is_valid(t)), "{bad:?}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Times as Kubernetes writes them: `metav1.Time` (seconds), `metav1.MicroTime` (six digits), ages
-//! in tables.
+//! Kubernetes time formats: `metav1.Time` (seconds), `metav1.MicroTime` (microseconds) and the ages
+//! shown in tables.
 
 mod parse;
 
@@ -8,17 +8,17 @@ use time::{Duration, OffsetDateTime, UtcOffset};
 pub(crate) use parse::quote;
 pub use parse::{Layout, parse as parse_layout};
 
-/// `2006-01-02T15:04:05Z` of this moment.
+/// Returns the current time in the format `2006-01-02T15:04:05Z`.
 pub fn now() -> String {
     format(OffsetDateTime::now_utc())
 }
 
-/// `2006-01-02T15:04:05.000000Z` of this moment.
+/// Returns the current time in the format `2006-01-02T15:04:05.000000Z`.
 pub fn now_micro() -> String {
     format_micro(OffsetDateTime::now_utc())
 }
 
-/// `metav1.Time`: UTC, cut to the second.
+/// Formats a `metav1.Time`: in UTC, truncated to whole seconds.
 pub fn format(at: OffsetDateTime) -> String {
     let at = at.to_offset(UtcOffset::UTC);
     format!(
@@ -32,7 +32,7 @@ pub fn format(at: OffsetDateTime) -> String {
     )
 }
 
-/// `metav1.MicroTime`: UTC, always six digits of the second.
+/// Formats a `metav1.MicroTime`: in UTC, with exactly six fractional digits.
 pub fn format_micro(at: OffsetDateTime) -> String {
     let mut text = format(at);
     text.pop();
@@ -40,16 +40,17 @@ pub fn format_micro(at: OffsetDateTime) -> String {
     text
 }
 
-/// Reads RFC 3339 as Go does: any offset and any fraction, but only capital `T` and `Z`.
+/// Parses an RFC 3339 timestamp like Go. Accepts any offset and fraction, but requires uppercase
+/// `T` and `Z`.
 pub fn parse(text: &str) -> Option<OffsetDateTime> {
     parse_layout(Layout::Seconds, text).ok()
 }
 
-/// `duration.HumanDuration`: an age with two or three significant digits: `5s`, `2m3s`, `3h`, `5d`,
-/// `2y5d`.
+/// Formats an age with two or three significant digits, like `duration.HumanDuration`: `5s`,
+/// `2m3s`, `3h`, `5d`, `2y5d`.
 pub fn human_duration(age: Duration) -> String {
     let seconds = age.whole_seconds();
-    // A second of clock skew still counts as now.
+    // Tolerate one second of clock skew.
     match seconds {
         ..-1 => return "<invalid>".into(),
         -1 => return "0s".into(),
@@ -99,9 +100,9 @@ mod tests {
         assert_eq!((now().len(), now_micro().len()), (20, 27));
     }
 
-    /// The errors are those of a Go kcp.
+    /// The expected errors come from Go kcp.
     #[test]
-    fn what_is_no_time_is_told_in_gos_words() {
+    fn parse_errors_match_go() {
         let texts = [
             "2026-11-29T21:13:52.123456+02:00",
             "2026-11-29T21:13:52,123456Z",
@@ -125,12 +126,16 @@ mod tests {
             "2026-11-29T21:13:52.Z",
             "yesterday\n\"",
         ];
-        let told = |layout, text: &str| match parse_layout(layout, text) {
+        let parse_to_string = |layout, text: &str| match parse_layout(layout, text) {
             Ok(at) => format_micro(at),
-            Err(why) => why.trim_start_matches("parsing time ").to_owned(),
+            Err(reason) => reason.trim_start_matches("parsing time ").to_owned(),
         };
         let lines = texts.map(|text| {
-            format!("{}\n{}\n", told(Layout::Seconds, text), told(Layout::Micros, text))
+            format!(
+                "{}\n{}\n",
+                parse_to_string(Layout::Seconds, text),
+                parse_to_string(Layout::Micros, text)
+            )
         });
         expect_test::expect![[r#"
             2026-11-29T19:13:52.123456Z
@@ -179,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn ages_are_kubectls() {
+    fn formats_ages_like_kubectl() {
         const HOUR: i64 = 3600;
         const DAY: i64 = 24 * HOUR;
         for (seconds, want) in [

@@ -1,5 +1,6 @@
-//! URLs as Go's `net/url` reads, words and prints them. Escapes may hide bytes that are no UTF-8,
-//! so what is unescaped is bytes.
+//! Parses and formats URLs like Go's `net/url`, with the same error messages.
+//!
+//! Unescaped components are stored as bytes, because percent escapes can encode invalid UTF-8.
 
 mod escape;
 
@@ -7,42 +8,43 @@ use super::netip::parse_addr;
 use super::quote;
 use escape::{Mode, escape, is_valid_escaped_path, unescape};
 
-/// Go's limit of the parameters of a query (`urlmaxqueryparams`).
+/// Go's limit on the number of query parameters (`urlmaxqueryparams`).
 const MAX_QUERY_PARAMS: usize = 10_000;
 
-/// A URL in pieces.
+/// A parsed URL.
 #[derive(Clone, Debug, Default)]
 pub struct Url {
-    /// In lower case.
+    /// The scheme, in lowercase.
     pub scheme: String,
     opaque: String,
-    /// Name and password.
+    /// The username and optional password.
     user: Option<(Vec<u8>, Option<Vec<u8>>)>,
-    /// Without escapes, with brackets and port.
+    /// The unescaped host, including any brackets and port.
     pub host: Vec<u8>,
     path: Vec<u8>,
-    /// The path as it was written, where escaping the path would not give it.
+    /// The original path. Only set if it differs from the default escaping of `path`.
     raw_path: String,
     has_query: bool,
     raw_query: String,
     fragment: Vec<u8>,
     raw_fragment: String,
-    /// There was no `//` after the scheme.
+    /// Whether the `//` after the scheme was omitted.
     omits_host: bool,
 }
 
-/// Reads an absolute URI or an absolute path; what follows a `#` is part of it. The error is Go's.
+/// Parses an absolute URI or absolute path like `url.ParseRequestURI`. A `#` does not start a
+/// fragment.
 pub fn parse_request_uri(text: &str) -> Result<Url, String> {
-    parse(text, true).map_err(|why| format!("parse {}: {why}", quote(text)))
+    parse(text, true).map_err(|reason| format!("parse {}: {reason}", quote(text)))
 }
 
-/// Reads a URL or a reference. The error is Go's.
+/// Parses an absolute or relative URL like `url.Parse`.
 pub fn parse_url(text: &str) -> Result<Url, String> {
     let (before, fragment) = text.split_once('#').unwrap_or((text, ""));
-    let error = |of: &str, why: String| format!("parse {}: {why}", quote(of));
-    let mut url = parse(before, false).map_err(|why| error(before, why))?;
+    let error = |input: &str, reason: String| format!("parse {}: {reason}", quote(input));
+    let mut url = parse(before, false).map_err(|reason| error(before, reason))?;
     if !fragment.is_empty() {
-        url.fragment = unescape(fragment, Mode::Fragment).map_err(|why| error(text, why))?;
+        url.fragment = unescape(fragment, Mode::Fragment).map_err(|reason| error(text, reason))?;
         url.raw_fragment = fragment.to_owned();
     }
     Ok(url)
@@ -148,7 +150,7 @@ fn parse_host(scheme: &str, host: &str) -> Result<Vec<u8>, String> {
         Some(_) => return Err("invalid IP-literal".into()),
         None => {}
     }
-    // Lists of hosts with ports are known of databases, never of HTTP.
+    // Database URLs may list several `host:port` pairs, but HTTP URLs may not.
     let is_http = matches!(scheme, "http" | "https");
     if let Some(colon) = if is_http { host.find(':') } else { host.rfind(':') } {
         check_port(&host[colon..])?;
@@ -156,14 +158,14 @@ fn parse_host(scheme: &str, host: &str) -> Result<Vec<u8>, String> {
     unescape(host, Mode::Host)
 }
 
-/// `inside` of the brackets is an IPv6 address, perhaps with an escaped zone.
+/// Parses a bracketed host. `inside` must be an IPv6 address with an optional escaped zone.
 fn parse_bracketed(inside: &str, port: &str) -> Result<Vec<u8>, String> {
     let (address, zone) = inside.split_at(inside.find("%25").unwrap_or(inside.len()));
     let mut literal = unescape(address, Mode::Host)?;
     literal.extend(unescape(zone, Mode::Zone)?);
     let text = String::from_utf8_lossy(&literal);
     match parse_addr(&text) {
-        Err(why) => return Err(format!("invalid host: {why}")),
+        Err(reason) => return Err(format!("invalid host: {reason}")),
         Ok((addr, _)) if addr.is_ipv4() => return Err("invalid IP-literal".into()),
         Ok(_) => {}
     }
@@ -175,7 +177,7 @@ fn is_optional_port(port: &str) -> bool {
 }
 
 impl Url {
-    /// Host name without brackets, and port.
+    /// Returns the host name (without brackets) and the port.
     pub fn host_and_port(&self) -> (&[u8], &[u8]) {
         let (mut host, mut port) = (&self.host[..], &b""[..]);
         if let Some(colon) = host.iter().rposition(|b| *b == b':')
@@ -203,7 +205,7 @@ impl Url {
         escape(&self.fragment, Mode::Fragment)
     }
 
-    /// The parameters of the query in order; what is malformed is left out.
+    /// Returns the query parameters in order, skipping malformed ones.
     pub fn query(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
         if self.raw_query.bytes().filter(|b| *b == b'&').count() >= MAX_QUERY_PARAMS {
             return Vec::new();

@@ -1,9 +1,9 @@
-//! Validation errors that name a field, with Kubernetes' words
+//! Field validation errors, with the same messages as Kubernetes
 //! (`apimachinery/pkg/util/validation/field/errors.go`).
 
 use crate::{Value, json};
 
-/// What is wrong with a field. The order and the names are Kubernetes' `ErrorType`.
+/// The category of a field error. The names and order match Kubernetes' `ErrorType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorType {
     NotFound,
@@ -20,28 +20,30 @@ pub enum ErrorType {
     TypeInvalid,
 }
 
-/// One error. `Display` is Kubernetes' `Error()`: `spec.x: Invalid value: 3: must be ...`.
+/// A validation error for one field. `Display` matches Kubernetes' `Error()`: `spec.x: Invalid
+/// value: 3: must be ...`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FieldError {
     pub kind: ErrorType,
-    /// Dotted path: `spec.versions[0].schema`, `metadata.labels[a/b]`; may be empty.
+    /// The dotted path, such as `spec.versions[0].schema` or `metadata.labels[a/b]`. May be empty.
     pub field: String,
-    pub bad: Bad,
+    pub bad_value: BadValue,
     pub detail: String,
 }
 
-/// The value that is wrong, as Go would print it.
+/// The offending value, and how to print it in the message.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Bad {
-    /// Leaves the value out of the message (Go's `OmitValueType`).
+pub enum BadValue {
+    /// Omitted from the message (Go's `OmitValueType`).
     Omit,
-    /// Strings quoted, numbers and booleans bare, the rest as JSON.
+    /// Strings are quoted, numbers and booleans are printed bare, and other values are printed as
+    /// JSON.
     Value(Value),
-    /// Printed as it stands, unquoted (Go's `fmt.Stringer`).
+    /// Printed verbatim, without quotes (Go's `fmt.Stringer`).
     Text(String),
 }
 
-/// A field path under construction: cheap to extend, printed only when there is an error.
+/// A field path that is cheap to extend and is only formatted when an error occurs.
 #[derive(Clone, Copy, Debug)]
 pub enum Path<'a> {
     Root,
@@ -55,8 +57,8 @@ impl<'a> Path<'a> {
         Path::Child(self, name)
     }
 
-    pub fn index(&'a self, at: usize) -> Path<'a> {
-        Path::Index(self, at)
+    pub fn index(&'a self, index: usize) -> Path<'a> {
+        Path::Index(self, index)
     }
 
     pub fn key(&'a self, key: &'a str) -> Path<'a> {
@@ -69,11 +71,11 @@ impl std::fmt::Display for Path<'_> {
         match self {
             Self::Root => f.write_str("<nil>"),
             Self::Child(Self::Root, name) => f.write_str(name),
-            Self::Child(up, name) => write!(f, "{up}.{name}"),
-            Self::Index(Self::Root, at) => write!(f, "[{at}]"),
-            Self::Index(up, at) => write!(f, "{up}[{at}]"),
+            Self::Child(parent, name) => write!(f, "{parent}.{name}"),
+            Self::Index(Self::Root, index) => write!(f, "[{index}]"),
+            Self::Index(parent, index) => write!(f, "{parent}[{index}]"),
             Self::Key(Self::Root, key) => write!(f, "[{key}]"),
-            Self::Key(up, key) => write!(f, "{up}[{key}]"),
+            Self::Key(parent, key) => write!(f, "{parent}[{key}]"),
         }
     }
 }
@@ -82,36 +84,36 @@ impl FieldError {
     fn new(
         kind: ErrorType,
         path: impl std::fmt::Display,
-        bad: Bad,
+        bad_value: BadValue,
         detail: impl Into<String>,
     ) -> Self {
-        Self { kind, field: path.to_string(), bad, detail: detail.into() }
+        Self { kind, field: path.to_string(), bad_value, detail: detail.into() }
     }
 
     pub fn required(path: impl std::fmt::Display, detail: impl Into<String>) -> Self {
-        Self::new(ErrorType::Required, path, Bad::Omit, detail)
+        Self::new(ErrorType::Required, path, BadValue::Omit, detail)
     }
 
     pub fn invalid(
         path: impl std::fmt::Display,
-        bad: impl Into<Value>,
+        bad_value: impl Into<Value>,
         detail: impl Into<String>,
     ) -> Self {
-        Self::new(ErrorType::Invalid, path, Bad::Value(bad.into()), detail)
+        Self::new(ErrorType::Invalid, path, BadValue::Value(bad_value.into()), detail)
     }
 
     pub fn type_invalid(
         path: impl std::fmt::Display,
-        bad: impl Into<Value>,
+        bad_value: impl Into<Value>,
         detail: impl Into<String>,
     ) -> Self {
-        Self::new(ErrorType::TypeInvalid, path, Bad::Value(bad.into()), detail)
+        Self::new(ErrorType::TypeInvalid, path, BadValue::Value(bad_value.into()), detail)
     }
 
-    /// `supported` is printed quoted and in the order given.
+    /// Creates an "Unsupported value" error that lists `supported`, quoted and in the given order.
     pub fn not_supported(
         path: impl std::fmt::Display,
-        bad: impl Into<Value>,
+        bad_value: impl Into<Value>,
         supported: &[&str],
     ) -> Self {
         let list: Vec<String> = supported.iter().map(|s| fp_go::quote(s)).collect();
@@ -120,49 +122,49 @@ impl FieldError {
         } else {
             format!("supported values: {}", list.join(", "))
         };
-        Self::new(ErrorType::NotSupported, path, Bad::Value(bad.into()), detail)
+        Self::new(ErrorType::NotSupported, path, BadValue::Value(bad_value.into()), detail)
     }
 
-    pub fn duplicate(path: impl std::fmt::Display, bad: impl Into<Value>) -> Self {
-        Self::new(ErrorType::Duplicate, path, Bad::Value(bad.into()), "")
+    pub fn duplicate(path: impl std::fmt::Display, bad_value: impl Into<Value>) -> Self {
+        Self::new(ErrorType::Duplicate, path, BadValue::Value(bad_value.into()), "")
     }
 
     pub fn forbidden(path: impl std::fmt::Display, detail: impl Into<String>) -> Self {
-        Self::new(ErrorType::Forbidden, path, Bad::Omit, detail)
+        Self::new(ErrorType::Forbidden, path, BadValue::Omit, detail)
     }
 
-    pub fn not_found(path: impl std::fmt::Display, bad: impl Into<Value>) -> Self {
-        Self::new(ErrorType::NotFound, path, Bad::Value(bad.into()), "")
+    pub fn not_found(path: impl std::fmt::Display, bad_value: impl Into<Value>) -> Self {
+        Self::new(ErrorType::NotFound, path, BadValue::Value(bad_value.into()), "")
     }
 
     pub fn too_long(path: impl std::fmt::Display, max_bytes: usize) -> Self {
         Self::new(
             ErrorType::TooLong,
             path,
-            Bad::Omit,
+            BadValue::Omit,
             format!("may not be more than {max_bytes} {}", plural(max_bytes, "byte")),
         )
     }
 
     pub fn too_long_characters(path: impl std::fmt::Display, max_chars: usize) -> Self {
         let detail = format!("may not be more than {max_chars} {}", plural(max_chars, "character"));
-        Self::new(ErrorType::TooLong, path, Bad::Omit, detail)
+        Self::new(ErrorType::TooLong, path, BadValue::Omit, detail)
     }
 
     pub fn too_many(path: impl std::fmt::Display, actual: usize, max: usize) -> Self {
         Self::new(
             ErrorType::TooMany,
             path,
-            Bad::Value(actual.into()),
+            BadValue::Value(actual.into()),
             format!("must have at most {max} {}", plural(max, "item")),
         )
     }
 
     pub fn internal(path: impl std::fmt::Display, detail: impl Into<String>) -> Self {
-        Self::new(ErrorType::Internal, path, Bad::Omit, detail)
+        Self::new(ErrorType::Internal, path, BadValue::Omit, detail)
     }
 
-    /// The reason of the `Status` cause: `FieldValueInvalid`, ...
+    /// Returns the reason to use in a `Status` cause, such as `FieldValueInvalid`.
     pub fn cause_reason(&self) -> &'static str {
         match self.kind {
             ErrorType::NotFound => "FieldValueNotFound",
@@ -180,7 +182,7 @@ impl FieldError {
         }
     }
 
-    /// Kubernetes' `ErrorBody`: the message without the field.
+    /// Returns the message without the field path (Kubernetes' `ErrorBody`).
     pub fn body(&self) -> String {
         let label = match self.kind {
             ErrorType::NotFound => "Not found",
@@ -196,15 +198,17 @@ impl FieldError {
             ErrorType::Internal => "Internal error",
         };
         let mut out = label.to_owned();
-        match &self.bad {
+        match &self.bad_value {
             _ if !self.shows_value() => {}
-            Bad::Omit => {}
-            Bad::Text(text) => out.push_str(&format!(": {text}")),
-            Bad::Value(Value::String(text)) => out.push_str(&format!(": {}", fp_go::quote(text))),
-            Bad::Value(Value::Number(number)) => {
+            BadValue::Omit => {}
+            BadValue::Text(text) => out.push_str(&format!(": {text}")),
+            BadValue::Value(Value::String(text)) => {
+                out.push_str(&format!(": {}", fp_go::quote(text)))
+            }
+            BadValue::Value(Value::Number(number)) => {
                 out.push_str(&format!(": {}", display_number(number)))
             }
-            Bad::Value(value) => out.push_str(&format!(": {}", json::to_go_string(value))),
+            BadValue::Value(value) => out.push_str(&format!(": {}", json::to_go_string(value))),
         }
         if !self.detail.is_empty() {
             out.push_str(": ");
@@ -213,7 +217,7 @@ impl FieldError {
         out
     }
 
-    /// Some kinds never print the value, whatever they hold.
+    /// Returns whether this error type includes the value in its message.
     fn shows_value(&self) -> bool {
         use ErrorType::*;
         !matches!(self.kind, Required | Forbidden | TooLong | TooShort | Internal)
@@ -226,13 +230,13 @@ impl std::fmt::Display for FieldError {
     }
 }
 
-/// Several errors in one message, as Go's aggregate prints them: one alone, more in brackets,
-/// equal ones once. None is empty.
+/// Formats errors like Go's aggregate error: removes duplicates and wraps multiple messages in
+/// brackets. Returns an empty string if there are no errors.
 pub fn aggregate(errors: &[FieldError]) -> String {
     join(errors.iter().map(ToString::to_string))
 }
 
-/// [`aggregate`] of messages.
+/// Like [`aggregate`], but for plain messages.
 pub fn join(messages: impl IntoIterator<Item = String>) -> String {
     let mut seen = std::collections::HashSet::new();
     let list: Vec<String> = messages.into_iter().filter(|m| seen.insert(m.clone())).collect();
@@ -263,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_kubernetes() {
+    fn messages_match_kubernetes() {
         let spec = Path::Root.child("spec");
         for (error, want) in [
             (FieldError::required(spec, ""), "spec: Required value"),
@@ -299,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn aggregate_drops_equal_messages() {
+    fn aggregate_drops_duplicate_messages() {
         let a = FieldError::forbidden("a", "x");
         let b = FieldError::forbidden("b", "x");
         assert_eq!(aggregate(&[]), "");

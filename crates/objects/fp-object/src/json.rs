@@ -1,8 +1,11 @@
-//! JSON as Kubernetes reads and writes it (`sigs.k8s.io/json`).
+//! Decodes and encodes JSON like Kubernetes (`sigs.k8s.io/json`).
 //!
-//! Reading keeps an explicit stack, so that depth costs no thread stack, and collects duplicate
-//! keys (the last one wins). Messages are those of Go's scanner, which clients see. Stricter than
-//! Go on purpose: invalid UTF-8 and lone surrogates are errors (Go stores U+FFFD).
+//! The parser uses an explicit stack, so deep nesting cannot overflow the thread's stack. It
+//! reports duplicate keys and keeps the last value. Error messages match Go's scanner because
+//! clients see them.
+//!
+//! The parser deliberately rejects invalid UTF-8 and lone surrogates, which Go replaces with
+//! U+FFFD.
 
 mod check;
 pub(crate) mod encode;
@@ -11,68 +14,72 @@ mod splice;
 
 use serde_json::Number;
 
-pub(crate) use self::encode::{has_any, write_go, write_go_text};
-pub use self::encode::{length, to_go_string, to_go_vec, to_string, to_vec};
-pub(crate) use self::items::Items;
+pub(crate) use self::encode::{any_byte, write_go, write_go_string};
+pub use self::encode::{encoded_len, to_go_string, to_go_vec, to_string, to_vec};
+pub(crate) use self::items::ArrayBuilder;
 pub use self::items::VALUE_BYTES;
 pub use self::splice::{
-    Scanned, member_slice, metadata_slice, pick, read_member, scan_meta, take_in, untyped,
-    with_server_fields,
+    MetaSummary, member_slice, metadata_slice, pick, read_member, scan_meta,
+    validate_with_server_fields, with_server_fields, without_type_meta,
 };
 use crate::{Object, Value};
 
-/// The deepest body taken. Go takes 10,000 levels; here what walks a value recurses (drop, clone,
-/// compare, encode, validate), and a thread's stack must hold all of it: [`STACK_BYTES`].
+/// The maximum nesting depth of a body. Go allows 10,000 levels. Our limit is lower because
+/// dropping, cloning, comparing, encoding and validating a value all recurse and must fit in
+/// [`STACK_BYTES`].
 pub const MAX_DEPTH: usize = 2_500;
-/// The stack of a thread that handles values. The deepest walk that was measured took 2 KiB a level
-/// in a debug build, 5 MiB of this. Only pages that are touched cost memory.
+/// The stack size of threads that process JSON values. The worst measured recursion used 2 KiB per
+/// level in a debug build, or 5 MiB in total. Untouched pages cost no memory.
 pub const STACK_BYTES: usize = 32 << 20;
-/// As many duplicate keys are reported as in `sigs.k8s.io/json`.
+/// The maximum number of duplicate keys reported, as in `sigs.k8s.io/json`.
 const MAX_STRICT_ERRORS: usize = 100;
-/// How many duplicates are looked at for a report; each costs a path as long as it is deep.
+/// The maximum number of duplicate keys examined. Building the path of each one takes time
+/// proportional to its depth.
 const MAX_DUPLICATES: usize = 10 * MAX_STRICT_ERRORS;
-/// The most memory that a body's values may take, as [`OBJECT_BYTES`] and [`VALUE_BYTES`] estimate.
+/// The maximum memory for a decoded body, estimated using [`OBJECT_BYTES`] and [`VALUE_BYTES`].
 pub const MAX_BYTES: usize = 40 << 20;
-/// An object that is not empty: its map has room for eleven members from the first on.
+/// The estimated size of a non-empty object. Its map allocates room for 11 members on the first
+/// insert.
 pub const OBJECT_BYTES: usize = 640;
 
-/// Why bytes are no JSON object. All of them are the client's fault: 400.
+/// A JSON decoding error. All variants are client errors (400).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Go's message: `invalid character 'x' looking for beginning of value`.
+    /// A syntax error with Go's message, such as `invalid character 'x' looking for beginning of
+    /// value`.
     #[error("{0}")]
     Syntax(String),
-    /// Deeper than [`MAX_DEPTH`].
+    /// The nesting exceeds [`MAX_DEPTH`].
     #[error("exceeded max depth of {MAX_DEPTH}")]
     TooDeep,
-    /// So many values that they would take more than [`MAX_BYTES`].
-    #[error("exceeded the memory of a body, {MAX_BYTES} bytes")]
+    /// The decoded values would need more than [`MAX_BYTES`].
+    #[error("decoded body exceeds the memory limit of {MAX_BYTES} bytes")]
     TooManyValues,
-    /// A number that no float holds.
+    /// A number is out of range for an `f64`.
     #[error("json: cannot unmarshal number {0} into Go value of type float64")]
     Number(String),
     #[error("json: cannot unmarshal {0} into Go value of type map[string]interface {{}}")]
     NotObject(&'static str),
 }
 
-/// A decoded object, with what `fieldValidation` may complain of.
+/// A decoded object and the problems to report under `fieldValidation`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Decoded {
+pub struct DecodedObject {
     pub object: Object,
-    /// `duplicate field "spec.x"`, in order of appearance, each once.
-    pub strict: Vec<String>,
+    /// Messages such as `duplicate field "spec.x"`, deduplicated and in order of appearance.
+    pub strict_errors: Vec<String>,
 }
 
 /// Decodes a body that must be an object.
-pub fn decode(body: &[u8]) -> Result<Decoded, Error> {
-    let (value, strict) = decode_value(body)?;
+pub fn decode(body: &[u8]) -> Result<DecodedObject, Error> {
+    let (value, strict_errors) = decode_value(body)?;
     match value {
-        Value::Object(object) => Ok(Decoded { object, strict }),
+        Value::Object(object) => Ok(DecodedObject { object, strict_errors }),
         other => Err(Error::NotObject(type_name(&other))),
     }
 }
 
-/// Decodes an object that is stored already, however many values it has.
+/// Decodes a stored object without applying the memory limit.
 pub fn decode_stored(body: &[u8]) -> Result<Object, Error> {
     match parse(body, usize::MAX)?.0 {
         Value::Object(object) => Ok(object),
@@ -80,16 +87,16 @@ pub fn decode_stored(body: &[u8]) -> Result<Object, Error> {
     }
 }
 
-/// Whether a text is JSON that can become part of a document as it is: valid, with no space between
-/// values, no deep nesting, and nothing that Go would escape.
+/// Returns whether `text` can be copied verbatim into a JSON document. It must be valid JSON
+/// without whitespace, deep nesting or characters that Go would escape.
 pub(crate) fn is_spliceable(text: &[u8]) -> bool {
     const DEPTH_MAX: usize = 128;
     let special = |b: u8| b.is_ascii_whitespace() || matches!(b, b'<' | b'>' | b'&' | 0xe2);
-    !has_any(text, special)
+    !any_byte(text, special)
         && Parser::new(text, usize::MAX).and_then(|parser| parser.check(DEPTH_MAX)).is_ok()
 }
 
-/// Decodes any JSON value, with the same reports.
+/// Decodes any JSON value and returns it with its duplicate field errors.
 pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
     parse(body, MAX_BYTES)
 }
@@ -98,12 +105,12 @@ fn parse(body: &[u8], bytes_max: usize) -> Result<(Value, Vec<String>), Error> {
     Parser::new(body, bytes_max)?.run()
 }
 
-/// The message of `fieldValidation=Strict`: `strict decoding error: a, b`.
+/// Formats the error for `fieldValidation=Strict`: `strict decoding error: a, b`.
 pub fn strict_message(errors: &[String]) -> String {
     format!("strict decoding error: {}", errors.join(", "))
 }
 
-/// How many levels of containers a value has; walks without recursion.
+/// Returns the nesting depth of a value without recursing.
 pub fn depth(value: &Value) -> usize {
     let mut deepest = 0;
     let mut stack = vec![(value, 1)];
@@ -118,7 +125,7 @@ pub fn depth(value: &Value) -> usize {
     deepest
 }
 
-/// Go's word for a JSON type in its messages.
+/// Returns the name that Go's error messages use for the value's JSON type.
 pub fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -130,21 +137,21 @@ pub fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// A container that is not closed yet.
+/// An object or array that is still being parsed.
 enum Frame {
     /// The members so far and the key whose value comes next.
     Object(Object, String),
-    Array(Items),
+    Array(ArrayBuilder),
 }
 
 struct Parser<'a> {
     text: &'a str,
     bytes: &'a [u8],
-    at: usize,
+    offset: usize,
     stack: Vec<Frame>,
-    strict: Vec<String>,
+    strict_errors: Vec<String>,
     n_duplicates: usize,
-    /// An estimate of what the values take.
+    /// The estimated memory used by the values parsed so far.
     n_bytes: usize,
     bytes_max: usize,
 }
@@ -156,9 +163,9 @@ impl<'a> Parser<'a> {
         Ok(Self {
             text,
             bytes: body,
-            at: 0,
+            offset: 0,
             stack: Vec::new(),
-            strict: Vec::new(),
+            strict_errors: Vec::new(),
             n_duplicates: 0,
             n_bytes: 0,
             bytes_max,
@@ -167,11 +174,11 @@ impl<'a> Parser<'a> {
 
     fn run(mut self) -> Result<(Value, Vec<String>), Error> {
         loop {
-            let Some(mut value) = self.open()? else { continue };
-            // A whole value: give it to its container, and close every container that ends here.
+            let Some(mut value) = self.begin_value()? else { continue };
+            // Add the finished value to its container, then close every container that ends here.
             loop {
                 let Some(frame) = self.stack.last_mut() else {
-                    return self.end().map(|()| (value, self.strict));
+                    return self.expect_end().map(|()| (value, self.strict_errors));
                 };
                 match frame {
                     Frame::Array(items) => {
@@ -183,11 +190,11 @@ impl<'a> Parser<'a> {
                         let path_key = map.contains_key(&key).then(|| key.clone());
                         map.insert(key, value);
                         if let Some(key) = path_key {
-                            self.duplicate(&key);
+                            self.record_duplicate(&key);
                         }
                     }
                 }
-                match self.close()? {
+                match self.end_value()? {
                     Some(closed) => value = closed,
                     None => break,
                 }
@@ -195,11 +202,11 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads a scalar or an empty container; for another container pushes its frame and returns
-    /// None.
-    fn open(&mut self) -> Result<Option<Value>, Error> {
+    /// Parses a scalar or an empty container. For a non-empty container, pushes a frame and returns
+    /// `None`.
+    fn begin_value(&mut self) -> Result<Option<Value>, Error> {
         const CONTEXT: &str = "looking for beginning of value";
-        // An array's item is charged with the room that is made for it.
+        // Array items are charged when the array reserves capacity for them.
         if !matches!(self.stack.last(), Some(Frame::Array(_))) {
             self.charge(VALUE_BYTES)?;
         }
@@ -208,7 +215,7 @@ impl<'a> Parser<'a> {
                 if self.stack.len() >= MAX_DEPTH {
                     return Err(Error::TooDeep);
                 }
-                self.at += 1;
+                self.offset += 1;
                 match (open, self.peek()?) {
                     (b'{', b'}') => Value::Object(Object::new()),
                     (b'{', _) => {
@@ -219,7 +226,7 @@ impl<'a> Parser<'a> {
                     }
                     (_, b']') => Value::Array(Vec::new()),
                     (_, _) => {
-                        self.stack.push(Frame::Array(Items::default()));
+                        self.stack.push(Frame::Array(ArrayBuilder::default()));
                         return Ok(None);
                     }
                 }
@@ -231,7 +238,7 @@ impl<'a> Parser<'a> {
             b'n' => return self.literal("null", Value::Null).map(Some),
             _ => return Err(self.unexpected(CONTEXT)),
         };
-        self.at += 1;
+        self.offset += 1;
         Ok(Some(value))
     }
 
@@ -240,16 +247,17 @@ impl<'a> Parser<'a> {
         if self.n_bytes <= self.bytes_max { Ok(()) } else { Err(Error::TooManyValues) }
     }
 
-    /// After a member: a comma (and the next key) or the end of the container, which is returned.
-    fn close(&mut self) -> Result<Option<Value>, Error> {
+    /// Parses what follows a value: either a comma (plus the next key, in an object) or a closing
+    /// bracket. Returns the container if it was closed.
+    fn end_value(&mut self) -> Result<Option<Value>, Error> {
         let byte = self.peek()?;
         match (self.stack.last(), byte) {
             (Some(Frame::Array(_)), b',') => {
-                self.at += 1;
+                self.offset += 1;
                 Ok(None)
             }
             (Some(Frame::Object(..)), b',') => {
-                self.at += 1;
+                self.offset += 1;
                 self.peek()?;
                 let next = self.key(Self::string)?;
                 if let Some(Frame::Object(_, key)) = self.stack.last_mut() {
@@ -258,7 +266,7 @@ impl<'a> Parser<'a> {
                 Ok(None)
             }
             (Some(Frame::Array(_)), b']') | (Some(Frame::Object(..)), b'}') => {
-                self.at += 1;
+                self.offset += 1;
                 Ok(self.stack.pop().map(|frame| match frame {
                     Frame::Array(items) => items.into_value(),
                     Frame::Object(map, _) => Value::Object(map),
@@ -269,33 +277,33 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn end(&mut self) -> Result<(), Error> {
+    fn expect_end(&mut self) -> Result<(), Error> {
         self.skip_space();
-        if self.at < self.bytes.len() {
+        if self.offset < self.bytes.len() {
             Err(self.unexpected("after top-level value"))
         } else {
             Ok(())
         }
     }
 
-    /// A key, which `string` reads, and its colon.
+    /// Parses a key using `string`, then consumes the colon.
     fn key<T>(&mut self, string: fn(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
-        if self.bytes[self.at] != b'"' {
+        if self.bytes[self.offset] != b'"' {
             return Err(self.unexpected("looking for beginning of object key string"));
         }
         let key = string(self)?;
         if self.peek()? != b':' {
             return Err(self.unexpected("after object key"));
         }
-        self.at += 1;
+        self.offset += 1;
         Ok(key)
     }
 
     fn literal(&mut self, word: &'static str, value: Value) -> Result<Value, Error> {
         for expected in word.bytes() {
-            match self.bytes.get(self.at) {
+            match self.bytes.get(self.offset) {
                 None => return Err(end_of_input()),
-                Some(byte) if *byte == expected => self.at += 1,
+                Some(byte) if *byte == expected => self.offset += 1,
                 Some(_) => {
                     return Err(self.unexpected(&format!(
                         "in literal {word} (expecting {})",
@@ -307,32 +315,33 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
-    /// A number with Go's scanner states; integers that fit are i64, all else is a float.
+    /// Parses a number, following the states of Go's scanner. Returns an `i64` for integers that
+    /// fit and an `f64` otherwise.
     fn number(&mut self) -> Result<Value, Error> {
-        let start = self.at;
-        if self.bytes[self.at] == b'-' {
-            self.at += 1;
+        let start = self.offset;
+        if self.bytes[self.offset] == b'-' {
+            self.offset += 1;
         }
         if self.byte()? == b'0' {
-            self.at += 1;
+            self.offset += 1;
         } else {
             self.digits("in numeric literal")?;
         }
         let mut is_float = false;
-        if self.bytes.get(self.at) == Some(&b'.') {
+        if self.bytes.get(self.offset) == Some(&b'.') {
             is_float = true;
-            self.at += 1;
+            self.offset += 1;
             self.digits("after decimal point in numeric literal")?;
         }
-        if matches!(self.bytes.get(self.at), Some(b'e' | b'E')) {
+        if matches!(self.bytes.get(self.offset), Some(b'e' | b'E')) {
             is_float = true;
-            self.at += 1;
-            if matches!(self.bytes.get(self.at), Some(b'+' | b'-')) {
-                self.at += 1;
+            self.offset += 1;
+            if matches!(self.bytes.get(self.offset), Some(b'+' | b'-')) {
+                self.offset += 1;
             }
             self.digits("in exponent of numeric literal")?;
         }
-        let text = &self.text[start..self.at];
+        let text = &self.text[start..self.offset];
         if !is_float && let Ok(int) = text.parse::<i64>() {
             return Ok(int.into());
         }
@@ -344,28 +353,28 @@ impl<'a> Parser<'a> {
         if !self.byte()?.is_ascii_digit() {
             return Err(self.unexpected(context));
         }
-        while self.bytes.get(self.at).is_some_and(u8::is_ascii_digit) {
-            self.at += 1;
+        while self.bytes.get(self.offset).is_some_and(u8::is_ascii_digit) {
+            self.offset += 1;
         }
         Ok(())
     }
 
-    /// A string, from its opening quote to past its closing one.
+    /// Parses a string, consuming both quotes.
     fn string(&mut self) -> Result<String, Error> {
-        self.at += 1;
+        self.offset += 1;
         let mut out = String::new();
         loop {
-            let rest = &self.bytes[self.at..];
+            let rest = &self.bytes[self.offset..];
             let len = memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len());
             if let Some(control) = rest[..len].iter().position(|b| *b < 0x20) {
-                self.at += control;
+                self.offset += control;
                 return Err(self.unexpected("in string literal"));
             }
-            let chunk = &self.text[self.at..self.at + len];
-            self.at += len;
+            let chunk = &self.text[self.offset..self.offset + len];
+            self.offset += len;
             match self.byte()? {
                 b'"' => {
-                    self.at += 1;
+                    self.offset += 1;
                     if out.is_empty() {
                         return Ok(chunk.to_owned());
                     }
@@ -374,14 +383,14 @@ impl<'a> Parser<'a> {
                 }
                 _ => {
                     out.push_str(chunk);
-                    self.at += 1;
+                    self.offset += 1;
                     out.push(self.escape()?);
                 }
             }
         }
     }
 
-    /// The character of an escape, from past its backslash.
+    /// Parses an escape sequence, starting after the backslash.
     fn escape(&mut self) -> Result<char, Error> {
         let c = match self.byte()? {
             b'"' => '"',
@@ -395,63 +404,64 @@ impl<'a> Parser<'a> {
             b'u' => return self.unicode_escape(),
             _ => return Err(self.unexpected("in string escape code")),
         };
-        self.at += 1;
+        self.offset += 1;
         Ok(c)
     }
 
     fn unicode_escape(&mut self) -> Result<char, Error> {
-        let offset = self.at - 1;
-        let lone =
+        let offset = self.offset - 1;
+        let lone_surrogate =
             || Error::Syntax(format!("invalid surrogate pair in string escape at offset {offset}"));
         let first = self.hex4()?;
         if !(0xd800..0xe000).contains(&first) {
-            return char::from_u32(first).ok_or_else(lone);
+            return char::from_u32(first).ok_or_else(lone_surrogate);
         }
         if first >= 0xdc00 || self.byte()? != b'\\' {
-            return Err(lone());
+            return Err(lone_surrogate());
         }
-        self.at += 1;
+        self.offset += 1;
         if self.byte()? != b'u' {
-            return Err(lone());
+            return Err(lone_surrogate());
         }
         let second = self.hex4()?;
         if !(0xdc00..0xe000).contains(&second) {
-            return Err(lone());
+            return Err(lone_surrogate());
         }
-        char::from_u32(0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00)).ok_or_else(lone)
+        char::from_u32(0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00))
+            .ok_or_else(lone_surrogate)
     }
 
-    /// Four hex digits, from the `u` before them.
+    /// Parses the four hex digits of a `\u` escape, starting at the `u`.
     fn hex4(&mut self) -> Result<u32, Error> {
         let mut code = 0;
         for _ in 0..4 {
-            self.at += 1;
+            self.offset += 1;
             let digit = (self.byte()? as char).to_digit(16);
             code = code * 16
                 + digit.ok_or_else(|| self.unexpected("in \\u hexadecimal character escape"))?;
         }
-        self.at += 1;
+        self.offset += 1;
         Ok(code)
     }
 
     fn skip_space(&mut self) {
-        while matches!(self.bytes.get(self.at), Some(b' ' | b'\t' | b'\r' | b'\n')) {
-            self.at += 1;
+        while matches!(self.bytes.get(self.offset), Some(b' ' | b'\t' | b'\r' | b'\n')) {
+            self.offset += 1;
         }
     }
 
-    /// The next byte that is no space.
+    /// Skips whitespace and returns the next byte without consuming it.
     fn peek(&mut self) -> Result<u8, Error> {
         self.skip_space();
         self.byte()
     }
 
     fn byte(&self) -> Result<u8, Error> {
-        self.bytes.get(self.at).copied().ok_or_else(end_of_input)
+        self.bytes.get(self.offset).copied().ok_or_else(end_of_input)
     }
 
     fn unexpected(&self, context: &str) -> Error {
-        match self.bytes.get(self.at) {
+        match self.bytes.get(self.offset) {
             Some(byte) => {
                 Error::Syntax(format!("invalid character {} {context}", fp_go::quote_byte(*byte)))
             }
@@ -459,10 +469,10 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Notes that `key` of the innermost object came again.
-    fn duplicate(&mut self, key: &str) {
+    /// Records a duplicate `key` in the innermost object.
+    fn record_duplicate(&mut self, key: &str) {
         self.n_duplicates += 1;
-        if self.n_duplicates > MAX_DUPLICATES || self.strict.len() >= MAX_STRICT_ERRORS {
+        if self.n_duplicates > MAX_DUPLICATES || self.strict_errors.len() >= MAX_STRICT_ERRORS {
             return;
         }
         let mut path = String::new();
@@ -478,8 +488,8 @@ impl<'a> Parser<'a> {
         }
         path.push_str(key);
         let message = format!("duplicate field {}", fp_go::quote(&path));
-        if !self.strict.contains(&message) {
-            self.strict.push(message);
+        if !self.strict_errors.contains(&message) {
+            self.strict_errors.push(message);
         }
     }
 }
@@ -492,17 +502,20 @@ fn end_of_input() -> Error {
 mod tests {
     use super::*;
 
-    fn show(body: &[u8]) -> String {
+    fn decode_to_string(body: &[u8]) -> String {
         match decode_value(body) {
-            Ok((value, strict)) if strict.is_empty() => to_string(&value),
-            Ok((value, strict)) => format!("{} {}", to_string(&value), strict_message(&strict)),
+            Ok((value, strict_errors)) if strict_errors.is_empty() => to_string(&value),
+            Ok((value, strict_errors)) => {
+                format!("{} {}", to_string(&value), strict_message(&strict_errors))
+            }
             Err(e) => e.to_string(),
         }
     }
 
-    /// Messages compared with `sigs.k8s.io/json`, but for the last block.
+    /// The expected results match `sigs.k8s.io/json`, except for invalid surrogates and invalid
+    /// UTF-8.
     #[test]
-    fn decodes_as_kubernetes() {
+    fn decodes_like_kubernetes() {
         for (body, want) in [
             (
                 r#" {"b":[1,-0,1.0,1e3,2.5],"a":{"x":"y"}} "#,
@@ -546,11 +559,12 @@ mod tests {
             (r#"{"\udc00":1}"#, "invalid surrogate pair in string escape at offset 2"),
             (r#""\ud800\u0041""#, "invalid surrogate pair in string escape at offset 1"),
         ] {
-            assert_eq!(show(body.as_bytes()), want, "{body}");
+            assert_eq!(decode_to_string(body.as_bytes()), want, "{body}");
         }
-        assert_eq!(show(b"\"a\xff\""), "invalid UTF-8 at offset 2");
+        assert_eq!(decode_to_string(b"\"a\xff\""), "invalid UTF-8 at offset 2");
         assert!(
-            show("9".repeat(100_000).as_bytes()).starts_with("json: cannot unmarshal number 999")
+            decode_to_string("9".repeat(100_000).as_bytes())
+                .starts_with("json: cannot unmarshal number 999")
         );
         assert_eq!(
             decode(b"[1]").unwrap_err().to_string(),
@@ -565,21 +579,22 @@ mod tests {
         assert!(decode_value(many(r#"{"a":1}"#, 55_000).as_bytes()).is_ok());
         let too_many = many(r#"{"a":1}"#, 60_000);
         assert_eq!(decode_value(too_many.as_bytes()), Err(Error::TooManyValues));
-        // What is stored is read.
+        // The limit does not apply to stored objects.
         assert!(decode_stored(format!(r#"{{"a":{too_many}}}"#).as_bytes()).is_ok());
     }
 
     #[test]
     fn depth_is_bounded() {
         let nested = |n: usize| "[".repeat(n) + &"]".repeat(n);
-        // What recurses over the deepest value fits the stack of a thread that handles values.
-        let walks = move || {
-            let (deepest, _) = decode_value(nested(MAX_DEPTH).as_bytes()).expect("deep enough");
+        // Recursive operations on a value of maximum depth must fit in `STACK_BYTES`.
+        let recurse = move || {
+            let (deepest, _) =
+                decode_value(nested(MAX_DEPTH).as_bytes()).expect("the maximum depth is accepted");
             assert_eq!(to_string(&deepest.clone()), nested(MAX_DEPTH));
             assert_eq!(depth(&deepest), MAX_DEPTH);
         };
-        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(walks);
-        thread.expect("start a thread").join().expect("it fits");
+        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(recurse);
+        thread.expect("start a thread").join().expect("the thread does not panic");
         assert_eq!(decode_value(nested(MAX_DEPTH + 1).as_bytes()), Err(Error::TooDeep));
         assert_eq!(decode_value("{\"a\":".repeat(1_000_000).as_bytes()), Err(Error::TooDeep));
     }

@@ -1,7 +1,9 @@
-//! Kubernetes' JSONPath (`client-go/util/jsonpath`), the part that columns and selectable fields
-//! use: one expression without braces, `.spec.x`, `.a\.b`, `['a.b']`, `[0]`, `[*]`, `[1:3]`,
-//! `['a','b']`, `..x`, `[?(@.type=="Ready")].status`. A missing key has no result; what Go calls an
-//! error has none either.
+//! The subset of Kubernetes' JSONPath (`client-go/util/jsonpath`) used by printer columns and
+//! selectable fields.
+//!
+//! A path is a single expression without braces: `.spec.x`, `.a\.b`, `['a.b']`, `[0]`, `[*]`,
+//! `[1:3]`, `['a','b']`, `..x` or `[?(@.type=="Ready")].status`. Missing keys and evaluation errors
+//! both produce an empty result.
 
 mod eval;
 mod parse;
@@ -9,33 +11,33 @@ mod parse;
 use fp_go::Budget;
 
 pub use self::parse::Error;
-use self::parse::Step;
+use self::parse::PathStep;
 use crate::{Value, json};
 
 /// A compiled path. Compile once, evaluate often.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JsonPath {
-    steps: Vec<Step>,
+    steps: Vec<PathStep>,
 }
 
 impl JsonPath {
-    /// Compiles an expression as a CRD has it, without `{}`. A leading `$` is allowed.
+    /// Compiles an expression as written in a CRD, without `{}`. A leading `$` is allowed.
     pub fn compile(text: &str) -> Result<Self, Error> {
         parse::steps(text).map(|steps| Self { steps })
     }
 
-    /// The values that the path leads to, in order. There are none when the budget is spent.
+    /// Returns all matching values in order, or none if the budget runs out.
     pub fn eval<'a>(&'a self, value: &'a Value, budget: &Budget) -> Vec<&'a Value> {
-        eval::steps(vec![value], &self.steps, budget).unwrap_or_default()
+        eval::apply_steps(vec![value], &self.steps, budget).unwrap_or_default()
     }
 
-    /// The first of them: what a column shows.
+    /// Returns the first matching value, which is the one that a printer column shows.
     pub fn first<'a>(&'a self, value: &'a Value, budget: &Budget) -> Option<&'a Value> {
         self.eval(value, budget).into_iter().next()
     }
 }
 
-/// A value as `PrintResults` prints it in a column of type `string`.
+/// Formats a value for a `string` column, like `PrintResults`.
 pub fn print(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -107,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses() {
+    fn rejects_invalid_paths() {
         for (path, want) in [
             (".a[", "unterminated array"),
             (".a[x]", "invalid array index x"),

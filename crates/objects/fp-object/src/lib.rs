@@ -1,8 +1,8 @@
 //! Dynamic Kubernetes objects: metadata, `Status`, selectors, patches, and JSON, YAML and protobuf
-//! bodies.
+//! encoding.
 //!
-//! Invariant: no kind is known by name here; what differs by kind comes in as data.
-//! Deliberately absent: schemas, clusters, the store.
+//! Invariant: this crate has no kind-specific code. Callers pass in anything kind-specific as data.
+//! It does not depend on schemas, clusters or the store.
 
 pub mod field;
 pub mod json;
@@ -18,7 +18,7 @@ pub mod status;
 pub mod uid;
 pub mod yaml;
 
-/// A JSON object: what every Kubernetes object is. Keys are sorted, as Go prints a map.
+/// A Kubernetes object as a JSON map. Keys are sorted, which matches how Go encodes maps.
 pub type Object = serde_json::Map<String, serde_json::Value>;
 
 pub use serde_json::Value;

@@ -1,12 +1,12 @@
-//! Reading and writing `metadata` of a dynamic object.
+//! Accessors for the `metadata` of a dynamic object.
 
 use crate::{Object, Value};
 
-/// Accessors over an [`Object`]; a missing or mistyped member reads as absent.
+/// Accessors for an [`Object`]. A member of the wrong type is treated as missing.
 pub trait Meta {
     fn text(&self, path: &[&str]) -> Option<&str>;
     fn at(&self, path: &[&str]) -> Option<&Value>;
-    /// The map at `path`, made when it is absent or of another type.
+    /// Returns the map at `path`, creating it if the value is missing or not a map.
     fn map_mut(&mut self, path: &[&str]) -> &mut Object;
     fn remove_at(&mut self, path: &[&str]) -> Option<Value>;
 
@@ -92,19 +92,19 @@ impl Meta for Object {
     fn map_mut(&mut self, path: &[&str]) -> &mut Object {
         let mut map = self;
         for key in path {
-            let slot = map.entry(*key).or_insert_with(|| Value::Object(Object::new()));
-            if !slot.is_object() {
-                *slot = Value::Object(Object::new());
+            let entry = map.entry(*key).or_insert_with(|| Value::Object(Object::new()));
+            if !entry.is_object() {
+                *entry = Value::Object(Object::new());
             }
-            map = slot.as_object_mut().expect("made an object just above");
+            map = entry.as_object_mut().expect("set to an object above");
         }
         map
     }
 
     fn remove_at(&mut self, path: &[&str]) -> Option<Value> {
-        let (last, up) = path.split_last()?;
+        let (last, parents) = path.split_last()?;
         let mut map = self;
-        for key in up {
+        for key in parents {
             map = map.get_mut(*key)?.as_object_mut()?;
         }
         map.remove(*last)

@@ -1,45 +1,48 @@
-//! Names, label keys and values, with Kubernetes' messages (`apimachinery/pkg/util/validation` and
-//! `pkg/api/validate/content`: the one speaks of characters, the other of bytes), and generated
-//! names.
+//! Validates names, label keys and label values, and generates names.
+//!
+//! Validators return a list of error messages, which is empty for valid input. The messages match
+//! Kubernetes, where `apimachinery/pkg/util/validation` reports lengths in "characters" and
+//! `pkg/api/validate/content` in "bytes".
 
 const DNS1123_LABEL: &str = "[a-z0-9]([-a-z0-9]*[a-z0-9])?";
 const DNS1123_SUBDOMAIN: &str = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*";
 const LABEL_KEY: &str = "([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]";
 
-/// The longest label of a DNS name, in bytes.
+/// The maximum length of a DNS label, in bytes.
 pub const LABEL_MAX: usize = 63;
-/// The longest DNS subdomain, in bytes.
+/// The maximum length of a DNS subdomain, in bytes.
 pub const SUBDOMAIN_MAX: usize = 253;
-/// `generateName` is cut so that the name with its suffix keeps within a label.
-const GENERATED_SUFFIX: usize = 5;
-/// The longest field manager, in bytes.
+/// The length of the random suffix appended to `generateName`.
+const GENERATED_SUFFIX_LEN: usize = 5;
+/// The maximum length of a field manager name, in bytes.
 pub const FIELD_MANAGER_MAX: usize = 128;
 
-/// Checks a name, or with `true` a prefix to which a suffix will be added. Empty means valid.
+/// Validates a name and returns the error messages. If the flag is `true`, the name is a prefix
+/// that will get a generated suffix.
 pub type NameFn = fn(&str, bool) -> Vec<String>;
 
-/// `NameIsDNSSubdomain`.
+/// Equivalent to `NameIsDNSSubdomain`.
 pub fn name_is_dns_subdomain(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1123_subdomain(&masked(name, prefix))
+    is_dns1123_subdomain(&mask_trailing_dash(name, prefix))
 }
 
-/// `NameIsDNSLabel`, the rule for namespaces.
+/// Equivalent to `NameIsDNSLabel`, the rule for namespace names.
 pub fn name_is_dns_label(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1123_label(&masked(name, prefix))
+    is_dns1123_label(&mask_trailing_dash(name, prefix))
 }
 
-/// `NameIsDNS1035Label`.
+/// Equivalent to `NameIsDNS1035Label`.
 pub fn name_is_dns1035_label(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1035_label(&masked(name, prefix))
+    is_dns1035_label(&mask_trailing_dash(name, prefix))
 }
 
-/// `IsValidPathSegmentName`: what any name in a URL or a storage key must keep to (RBAC names have
-/// no other rule).
+/// Equivalent to `IsValidPathSegmentName`, the minimum requirement for a name in a URL or storage
+/// key. This is the only rule for RBAC names.
 pub fn name_is_path_segment(name: &str, prefix: bool) -> Vec<String> {
     if !prefix && matches!(name, "." | "..") {
         return vec![format!("may not be '{name}'")];
     }
-    // Kubernetes takes NUL, but PostgreSQL does not.
+    // Kubernetes accepts NUL, but PostgreSQL does not.
     ['/', '%', '\0']
         .into_iter()
         .filter(|c| name.contains(*c))
@@ -47,8 +50,9 @@ pub fn name_is_path_segment(name: &str, prefix: bool) -> Vec<String> {
         .collect()
 }
 
-/// A trailing dash is allowed in a prefix. Kubernetes drops the character before the dash too.
-fn masked(name: &str, prefix: bool) -> std::borrow::Cow<'_, str> {
+/// Replaces the trailing dash of a prefix so that it passes validation. Like Kubernetes, also drops
+/// the character before the dash.
+fn mask_trailing_dash(name: &str, prefix: bool) -> std::borrow::Cow<'_, str> {
     match name.strip_suffix('-') {
         Some(rest) if prefix && !rest.is_empty() => {
             let mut chars = rest.chars();
@@ -59,7 +63,7 @@ fn masked(name: &str, prefix: bool) -> std::borrow::Cow<'_, str> {
     }
 }
 
-/// RFC 1123 label.
+/// Validates an RFC 1123 label.
 pub fn is_dns1123_label(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, LABEL_MAX);
     if !is_label(value) {
@@ -76,14 +80,14 @@ pub fn is_dns1123_label(value: &str) -> Vec<String> {
     out
 }
 
-/// RFC 1123 subdomain.
+/// Validates an RFC 1123 subdomain.
 pub fn is_dns1123_subdomain(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, SUBDOMAIN_MAX);
-    out.extend(subdomain_shape(value));
+    out.extend(subdomain_format_error(value));
     out
 }
 
-fn subdomain_shape(value: &str) -> Option<String> {
+fn subdomain_format_error(value: &str) -> Option<String> {
     (!is_subdomain(value)).then(|| {
         regex_error(
             "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character",
@@ -93,7 +97,7 @@ fn subdomain_shape(value: &str) -> Option<String> {
     })
 }
 
-/// RFC 1035 label: what a Service or a CRD's plural is called.
+/// Validates an RFC 1035 label, as used for Service names and CRD plurals.
 pub fn is_dns1035_label(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, LABEL_MAX);
     if !(is_label(value) && value.starts_with(|c: char| c.is_ascii_lowercase())) {
@@ -106,11 +110,15 @@ pub fn is_dns1035_label(value: &str) -> Vec<String> {
     out
 }
 
-/// A label key, annotation key (in lower case), finalizer or condition type: `[prefix/]name`.
+/// Validates a `[prefix/]name`, as used for label keys, lowercased annotation keys, finalizers and
+/// condition types.
 pub fn is_qualified_name(value: &str) -> Vec<String> {
-    const SHAPE: &str = "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character";
-    let shape = |lead: &str| {
-        format!("{lead} {}", regex_error(SHAPE, LABEL_KEY, &["MyName", "my.name", "123-abc"]))
+    const FORMAT_MESSAGE: &str = "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character";
+    let format_error = |lead: &str| {
+        format!(
+            "{lead} {}",
+            regex_error(FORMAT_MESSAGE, LABEL_KEY, &["MyName", "my.name", "123-abc"])
+        )
     };
     let mut out = Vec::new();
     let name = match value.split('/').collect::<Vec<_>>()[..] {
@@ -121,15 +129,15 @@ pub fn is_qualified_name(value: &str) -> Vec<String> {
             } else {
                 let messages = too_long_bytes(prefix, SUBDOMAIN_MAX)
                     .into_iter()
-                    .chain(subdomain_shape(prefix));
+                    .chain(subdomain_format_error(prefix));
                 out.extend(messages.map(|m| format!("prefix part {m}")));
             }
             name
         }
         _ => {
-            let shape = shape("a valid label key");
+            let format_error = format_error("a valid label key");
             return vec![format!(
-                "{shape} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
+                "{format_error} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')"
             )];
         }
     };
@@ -138,12 +146,12 @@ pub fn is_qualified_name(value: &str) -> Vec<String> {
     }
     out.extend(too_long_bytes(name, LABEL_MAX).map(|m| format!("name part {m}")));
     if !is_label_text(name) {
-        out.push(shape("name part"));
+        out.push(format_error("name part"));
     }
     out
 }
 
-/// A label value.
+/// Validates a label value.
 pub fn is_label_value(value: &str) -> Vec<String> {
     let mut out: Vec<String> = too_long_bytes(value, LABEL_MAX).into_iter().collect();
     if !value.is_empty() && !is_label_text(value) {
@@ -156,7 +164,7 @@ pub fn is_label_value(value: &str) -> Vec<String> {
     out
 }
 
-/// A key of a ConfigMap or Secret.
+/// Validates a ConfigMap or Secret key.
 pub fn is_config_map_key(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, SUBDOMAIN_MAX);
     if value.is_empty() || !value.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
@@ -176,8 +184,7 @@ pub fn is_config_map_key(value: &str) -> Vec<String> {
     out
 }
 
-/// The messages for a field manager's name (`ValidateFieldManager`): its length, then each
-/// character that cannot be printed.
+/// Checks that a field manager name is printable and not too long (`ValidateFieldManager`).
 pub fn field_manager_errors(
     manager: &str,
     path: impl std::fmt::Display,
@@ -194,26 +201,28 @@ pub fn field_manager_errors(
     out
 }
 
-/// A name from `generateName`: cut, with five random characters that form no words.
+/// Appends a random suffix to a `generateName` prefix, truncating the prefix so that the result
+/// fits in a DNS label.
 pub fn generate(base: &str) -> String {
-    let cut = base.floor_char_boundary(LABEL_MAX - GENERATED_SUFFIX);
-    format!("{}{}", &base[..cut], random_suffix(GENERATED_SUFFIX))
+    let prefix_len = base.floor_char_boundary(LABEL_MAX - GENERATED_SUFFIX_LEN);
+    format!("{}{}", &base[..prefix_len], random_suffix(GENERATED_SUFFIX_LEN))
 }
 
-/// Random characters of apimachinery's alphabet (no vowels, no look-alike digits).
+/// Returns `len` random characters from apimachinery's alphabet, which has no vowels or look-alike
+/// digits.
 pub fn random_suffix(len: usize) -> String {
     const ALPHABET: &[u8; 27] = b"bcdfghjklmnpqrstvwxz2456789";
     let mut out = String::with_capacity(len);
     while out.len() < len {
         let mut random = [0_u8; 8];
-        getrandom::fill(&mut random).expect("the system has random numbers");
+        getrandom::fill(&mut random).expect("the OS random number generator is available");
         let picked = random.iter().filter_map(|b| ALPHABET.get(usize::from(b & 31)));
         out.extend(picked.take(len - out.len()).map(|b| *b as char));
     }
     out
 }
 
-/// `name (e.g. 'a', or 'b', regex used for validation is '...')`.
+/// Formats `<message> (e.g. 'a', or 'b', regex used for validation is '...')`.
 fn regex_error(message: &str, regex: &str, examples: &[&str]) -> String {
     let examples: Vec<String> = examples.iter().map(|e| format!("'{e}', ")).collect();
     format!("{message} (e.g. {}regex used for validation is '{regex}')", examples.join(" or "))
@@ -245,7 +254,7 @@ fn is_subdomain(value: &str) -> bool {
     value.split('.').all(is_label)
 }
 
-/// `LABEL_KEY`.
+/// Returns whether `value` matches [`LABEL_KEY`].
 fn is_label_text(value: &str) -> bool {
     let ends_ok = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
     ends_ok(value.bytes().next())

@@ -1,21 +1,22 @@
-//! Validation of `metadata` (`apimachinery/pkg/api/validation/objectmeta.go`). Maps are visited in
-//! the order of their keys, where Go's order is random.
+//! Validates `metadata` (`apimachinery/pkg/api/validation/objectmeta.go`). Maps are visited in key
+//! order, whereas Go's order is random.
 
 use std::collections::BTreeSet;
 
 use fp_go::time;
 
-use crate::field::{Bad, ErrorType, FieldError, Path};
+use crate::field::{BadValue, ErrorType, FieldError, Path};
 use crate::meta::Meta;
 use crate::names::{self, NameFn};
 use crate::{Object, Value, json};
 
-/// All annotations of an object together, in bytes.
+/// The maximum total size of an object's annotations, in bytes.
 pub const ANNOTATIONS_MAX: usize = 256 * 1024;
-/// The longest subresource in `managedFields`, in bytes.
+/// The maximum length of a subresource name in `managedFields`, in bytes.
 const SUBRESOURCE_MAX: usize = 256;
 
-/// Metadata of an object to create, its name generated already. `path` is usually `metadata`.
+/// Validates the metadata of a new object, after its name has been generated. `path` is usually
+/// `metadata`.
 pub fn validate(
     object: &Object,
     namespaced: bool,
@@ -61,7 +62,7 @@ pub fn validate(
     out
 }
 
-/// Metadata of an object to update, against the stored one.
+/// Validates the metadata of an updated object against the stored version.
 pub fn validate_update(new: &Object, old: &Object, path: Path<'_>) -> Vec<FieldError> {
     let mut out = Vec::new();
     if old.is_deleting() {
@@ -112,10 +113,10 @@ pub fn validate_update(new: &Object, old: &Object, path: Path<'_>) -> Vec<FieldE
     out
 }
 
-/// The message for a field that may not change.
+/// The error message for a change to an immutable field.
 pub const IMMUTABLE: &str = "field is immutable";
 
-/// Whether two RFC 3339 texts name one instant.
+/// Returns whether two RFC 3339 timestamps denote the same instant.
 fn same_time(a: &Value, b: &Value) -> bool {
     let parse = |v: &Value| v.as_str().and_then(time::parse);
     parse(a).is_some_and(|a| parse(b) == Some(a))
@@ -131,13 +132,14 @@ fn validate_maps_and_owners(object: &Object, path: Path<'_>, out: &mut Vec<Field
     validate_owners(owners(object), path.child("ownerReferences"), out);
 }
 
-/// The owner references of an object.
+/// Returns the owner references of an object.
 pub fn owners(object: &Object) -> &[Value] {
     let list = object.at(&["metadata", "ownerReferences"]).and_then(Value::as_array);
     list.map_or(&[], Vec::as_slice)
 }
 
-/// Keys and values of a map of labels. The path names the map, not the entry, as in Kubernetes.
+/// Validates label keys and values. As in Kubernetes, errors point to the map rather than the
+/// entry.
 pub fn validate_labels(labels: &Object, path: Path<'_>, out: &mut Vec<FieldError>) {
     for (key, value) in labels {
         out.extend(
@@ -152,7 +154,7 @@ pub fn validate_labels(labels: &Object, path: Path<'_>, out: &mut Vec<FieldError
     }
 }
 
-/// Keys of annotations (case does not matter) and their size in total.
+/// Validates annotation keys (case-insensitively) and the total size of the annotations.
 pub fn validate_annotations(annotations: &Object, path: Path<'_>, out: &mut Vec<FieldError>) {
     let mut size = 0;
     for (key, value) in annotations {
@@ -170,7 +172,7 @@ fn validate_owners(owners: &[Value], path: Path<'_>, out: &mut Vec<FieldError>) 
     for owner in owners {
         let text = |key: &str| owner.get(key).and_then(Value::as_str).unwrap_or("");
         let api_version = text("apiVersion");
-        // `a/b/c` is no version at all to Go's parser.
+        // Go's parser returns an empty version for `a/b/c`.
         let version = match api_version.split('/').collect::<Vec<_>>()[..] {
             [version] | [_, version] => version,
             _ => "",
@@ -195,7 +197,7 @@ fn validate_owners(owners: &[Value], path: Path<'_>, out: &mut Vec<FieldError>) 
             controllers.push(format!("{}/{}", text("kind"), text("name")));
         }
     }
-    // The error repeats the whole list, so it is reported once, not for every further controller.
+    // The error includes the whole list, so report it once rather than for every extra controller.
     if let [first, second, ..] = &controllers[..] {
         let list: Vec<String> = owners.iter().map(owner_json).collect();
         let detail = format!(
@@ -209,12 +211,12 @@ fn invalid_owner(path: Path<'_>, owner: String, detail: &str) -> FieldError {
     FieldError {
         kind: ErrorType::Invalid,
         field: path.to_string(),
-        bad: Bad::Text(owner),
+        bad_value: BadValue::Text(owner),
         detail: detail.into(),
     }
 }
 
-/// An owner reference in the order of its Go struct.
+/// Encodes an owner reference with its fields in Go struct order.
 fn owner_json(owner: &Value) -> String {
     let keys = ["apiVersion", "kind", "name", "uid", "controller", "blockOwnerDeletion"];
     let members =
@@ -243,8 +245,8 @@ fn validate_managed_fields(object: &Object, path: Path<'_>, out: &mut Vec<FieldE
     let Some(entries) = object.at(&["metadata", "managedFields"]).and_then(Value::as_array) else {
         return;
     };
-    for (at, entry) in entries.iter().enumerate() {
-        let path = path.index(at);
+    for (index, entry) in entries.iter().enumerate() {
+        let path = path.index(index);
         let text = |key: &str| entry.get(key).and_then(Value::as_str).unwrap_or("");
         if !matches!(text("operation"), "Apply" | "Update") {
             out.push(FieldError::invalid(
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn on_create() {
+    fn validates_create() {
         check(
             json!({"name": "a.b", "namespace": "ns", "labels": {"a/b": "c"}, "annotations": {"A.b/C": "any text"},
                 "finalizers": ["a/b"], "ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u"}],
@@ -361,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn on_update() {
+    fn validates_update() {
         let old = json!({"name": "a", "uid": "u", "creationTimestamp": "2026-01-02T03:04:05Z", "generation": 2});
         let with = |changes: Value| {
             let mut new = old.clone();

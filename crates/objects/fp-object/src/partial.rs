@@ -1,13 +1,14 @@
-//! `PartialObjectMetadata`: an object cut down to its metadata (`as=PartialObjectMetadata`).
+//! Converts objects to `PartialObjectMetadata`, which contains only their metadata
+//! (`as=PartialObjectMetadata`).
 
 use crate::{Object, Value, json};
 
-/// The versions of `meta.k8s.io` that clients may ask for.
+/// The versions of `meta.k8s.io` that clients can request.
 pub const VERSIONS: [&str; 2] = ["v1", "v1beta1"];
-/// The kind of one object; a list's kind has `List` after it.
+/// The kind of a single object. The list kind adds a `List` suffix.
 pub const KIND: &str = "PartialObjectMetadata";
 
-/// The metadata of an object, in `meta.k8s.io/<version>`.
+/// Converts an object to a `PartialObjectMetadata` of `meta.k8s.io/<version>`.
 pub fn from_object(object: &Object, version: &str) -> Object {
     let metadata = object.get("metadata").filter(|m| m.is_object()).cloned();
     Object::from_iter([
@@ -17,7 +18,8 @@ pub fn from_object(object: &Object, version: &str) -> Object {
     ])
 }
 
-/// The same from an object's JSON, without a parse where the scanner finds its metadata.
+/// Like [`from_object`], but for encoded JSON. Avoids a full parse if the scanner can find the
+/// metadata.
 pub fn from_json(object: &[u8], version: &str) -> Result<Vec<u8>, json::Error> {
     let Some(metadata) = json::metadata_slice(object) else {
         return Ok(json::to_go_vec(&from_object(&json::decode_stored(object)?, version)));

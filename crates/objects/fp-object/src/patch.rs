@@ -1,5 +1,5 @@
-//! The three patches that change an object without field ownership: JSON patch, merge patch,
-//! strategic merge patch (`apiserver/pkg/endpoints/handlers/patch.go`).
+//! The three patch types other than server-side apply: JSON patch, merge patch and strategic merge
+//! patch (`apiserver/pkg/endpoints/handlers/patch.go`).
 
 mod json_patch;
 mod merge;
@@ -7,46 +7,49 @@ mod strategic;
 
 pub use json_patch::json_patch;
 pub use merge::merge_patch;
-pub use strategic::{Shape, strategic_merge_custom, strategic_merge_patch};
+pub use strategic::{PatchSchema, strategic_merge_custom, strategic_merge_patch};
 
 use crate::{Object, json};
 
-/// The most operations of one JSON patch.
+/// The maximum number of operations in a JSON patch.
 pub const OPERATIONS_MAX: usize = 10_000;
-/// How many bytes the `copy` operations of one JSON patch may add.
+/// The maximum number of bytes that the `copy` operations of a JSON patch may add.
 pub const COPIED_BYTES_MAX: usize = 3 * 1024 * 1024;
 
-/// What Kubernetes tells a client whose patch does not apply, whatever the reason.
+/// The generic message that Kubernetes returns when a patch cannot be applied.
 pub const REJECTED_MESSAGE: &str = "the server rejected our request due to an error in our request";
 
-/// Why a patch has no result.
+/// An error from parsing or applying a patch.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// 400 with this message: the patch cannot be read. Go answers 500 for some of them.
+    /// The patch is malformed. Reported as 400 with this message, although Go returns 500 in some
+    /// cases.
     #[error("{0}")]
     Malformed(String),
-    /// 413: more than [`OPERATIONS_MAX`].
+    /// The patch has more than [`OPERATIONS_MAX`] operations. Reported as 413.
     #[error("The allowed maximum operations in a JSON patch is {OPERATIONS_MAX}, got {0}")]
     TooManyOperations(usize),
-    /// 422 Invalid with [`REJECTED_MESSAGE`] and empty details. The text here is for the log.
+    /// The patch cannot be applied. Reported as 422 Invalid with [`REJECTED_MESSAGE`] and empty
+    /// details. The string is only for logging.
     #[error("{0}")]
     Rejected(String),
-    /// 422 Invalid of no kind and no name: `patch: Invalid value: "<patched>": <detail>`.
+    /// The result is not an object. Reported as 422 Invalid without a kind or name: `patch: Invalid
+    /// value: "<patched>": <detail>`.
     #[error("{detail}")]
     NotObject { patched: String, detail: String },
 }
 
-/// A patched object, with what `fieldValidation` may complain of in the patch itself.
+/// A patched object, and the problems in the patch itself to report under `fieldValidation`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Patched {
+pub struct PatchedObject {
     pub object: Object,
-    pub strict: Vec<String>,
+    pub strict_errors: Vec<String>,
 }
 
-/// A patch body that is an object.
-fn decode_object(body: &[u8]) -> Result<json::Decoded, Error> {
+/// Decodes a patch body that must be an object.
+fn decode_object(body: &[u8]) -> Result<json::DecodedObject, Error> {
     json::decode(body).map_err(|e| match e {
-        // Go reads `null` as an empty map, and only then finds that it is no patch.
+        // Go decodes `null` as an empty map and only rejects it later, with this message.
         json::Error::NotObject("null") => Error::Malformed("Invalid JSON Patch".into()),
         e => Error::Malformed(format!("error decoding patch: {e}")),
     })

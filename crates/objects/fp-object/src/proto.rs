@@ -1,12 +1,14 @@
-//! Kubernetes protobuf by descriptor: JSON to the wire form and back, with gogo's zero-value rules.
+//! Converts between JSON and Kubernetes protobuf using message descriptors, following gogo's
+//! zero-value rules.
 //!
-//! A [`Message`] says how one Go type stands on the wire and in JSON. Four functions read it:
-//! [`encode`] and [`decode`] cross between JSON and the wire, [`conform`] does to a JSON object
-//! what decoding into the Go type and printing it again would do, and [`to_json`] prints in Go's
-//! order.
+//! A [`Message`] describes the protobuf and JSON encodings of one Go type. Four functions use it:
 //!
-//! Invariants: fields stand in tag order, which is the order on the wire; input from the network
-//! ends in an [`Error`], never in a panic; recursion stops at [`DEPTH_MAX`].
+//! - [`encode`] and [`decode`] convert between JSON and the wire format.
+//! - [`conform`] normalizes JSON as a round trip through the Go type would.
+//! - [`to_json`] writes JSON in Go's field order.
+//!
+//! Invariants: descriptors list fields in tag order, which is also the wire order. Malformed input
+//! returns an [`Error`] and never panics. Recursion stops at [`DEPTH_MAX`].
 
 mod conform;
 mod decode;
@@ -24,35 +26,35 @@ pub use conform::conform;
 pub use decode::{decode, decode_body, decode_text};
 pub use encode::encode;
 pub use envelope::{
-    FRAME_BYTES_MAX, Halves, PREFIX, Unknown, envelope, frame, unframe, unwrap, unwrap_watch_event,
-    watch_event, wrap,
+    FRAME_BYTES_MAX, FrameAndRest, PREFIX, Unknown, envelope, frame, unframe, unwrap,
+    unwrap_watch_event, watch_event, wrap,
 };
 pub use gojson::to_json;
 
 use crate::json::MAX_BYTES;
 
-/// Messages nested deeper than this are refused: Kubernetes' own types stay under 20, but a JSON
-/// schema may refer to itself.
+/// The maximum nesting depth of messages. Kubernetes' own types stay under 20 levels, but JSON
+/// schemas are recursive.
 pub const DEPTH_MAX: usize = 200;
 
-/// How a field's value is written.
+/// The type of a field's value, which determines its encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum FieldType {
     Bool,
     Int32,
     Int64,
     Double,
-    /// A Go string, or a type whose base is one.
+    /// A Go string, or a named string type.
     String,
     /// Base64 in JSON.
     Bytes,
     Message(&'static Message),
-    /// A Go alias of a slice of strings (`ExtraValue`, `Verbs`): a message `{repeated string = 1}`
-    /// that JSON writes as a list.
+    /// A named Go string slice (`ExtraValue`, `Verbs`): `{repeated string = 1}` on the wire and a
+    /// list in JSON.
     Strings,
     /// `metav1.Time`: RFC 3339 in JSON, `{seconds, nanos}` on the wire, nanoseconds always zero.
     Time,
-    /// `metav1.MicroTime`: the same with microseconds.
+    /// `metav1.MicroTime`: like `Time`, but with microsecond precision.
     MicroTime,
     /// `resource.Quantity`: `{string}`.
     Quantity,
@@ -70,7 +72,7 @@ pub enum Kind {
     SchemaOrStrings(&'static Message),
 }
 
-/// How often a field stands, and when it is written.
+/// The cardinality of a field, which determines when it is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Label {
     /// A Go value: always written, even when zero, unless it is a nil slice.
@@ -78,29 +80,35 @@ pub enum Label {
     /// A Go pointer: written when present.
     Pointer,
     Repeated,
-    /// `map<string, V>`, written in the order of its keys.
+    /// `map<string, V>`, written in key order.
     Map,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
     pub tag: u32,
-    /// The place in the Go struct, which is the order of Go's JSON.
+    /// The field's index in the Go struct, which determines its order in Go's JSON output.
     pub position: u16,
     /// The JSON name; empty for an embedded (inline) message.
     pub json: &'static str,
-    pub kind: Kind,
+    pub kind: FieldType,
     pub label: Label,
-    /// JSON leaves the field out when it is zero.
+    /// Whether JSON omits the field when it has its zero value.
     pub omit_empty: bool,
-    /// Strategic merge patch: the merge key of a list, or empty.
+    /// The list's merge key for strategic merge patches, or empty.
     pub merge_key: &'static str,
-    /// Strategic merge patch: `merge`, `replace`, `retainKeys`, or empty.
+    /// The strategy for strategic merge patches: `merge`, `replace`, `retainKeys`, or empty.
     pub patch_strategy: &'static str,
 }
 
 impl Field {
-    const fn new(tag: u32, position: u16, json: &'static str, kind: Kind, label: Label) -> Self {
+    const fn new(
+        tag: u32,
+        position: u16,
+        json: &'static str,
+        kind: FieldType,
+        label: Label,
+    ) -> Self {
         Self {
             tag,
             position,
@@ -113,19 +121,19 @@ impl Field {
         }
     }
 
-    pub const fn plain(tag: u32, position: u16, json: &'static str, kind: Kind) -> Self {
+    pub const fn plain(tag: u32, position: u16, json: &'static str, kind: FieldType) -> Self {
         Self::new(tag, position, json, kind, Label::Plain)
     }
 
-    pub const fn pointer(tag: u32, position: u16, json: &'static str, kind: Kind) -> Self {
+    pub const fn pointer(tag: u32, position: u16, json: &'static str, kind: FieldType) -> Self {
         Self::new(tag, position, json, kind, Label::Pointer)
     }
 
-    pub const fn list(tag: u32, position: u16, json: &'static str, kind: Kind) -> Self {
+    pub const fn list(tag: u32, position: u16, json: &'static str, kind: FieldType) -> Self {
         Self::new(tag, position, json, kind, Label::Repeated)
     }
 
-    pub const fn map(tag: u32, position: u16, json: &'static str, kind: Kind) -> Self {
+    pub const fn map(tag: u32, position: u16, json: &'static str, kind: FieldType) -> Self {
         Self::new(tag, position, json, kind, Label::Map)
     }
 
@@ -141,25 +149,26 @@ impl Field {
     }
 }
 
-/// A message, its fields in tag order. Messages are compared by name: they may refer to themselves.
+/// A message descriptor, with fields in tag order. Descriptors can be recursive, so equality only
+/// compares names.
 pub struct Message {
     /// The OpenAPI name of the Go type: `io.k8s.api.core.v1.ConfigMap`.
     pub name: &'static str,
-    /// JSON has `kind` and `apiVersion`, which the wire form leaves to the envelope.
+    /// Whether the JSON has `kind` and `apiVersion`. In protobuf, these are part of the envelope.
     pub type_meta: bool,
     pub fields: &'static [Field],
 }
 
 impl Message {
-    /// The Go type's name without its package: `ConfigMap`.
+    /// Returns the Go type name without its package, such as `ConfigMap`.
     pub fn short_name(&self) -> &'static str {
         self.name.rsplit('.').next().unwrap_or(self.name)
     }
 
-    /// The field of that JSON name, embedded messages included.
+    /// Finds a field by its JSON name, also searching embedded messages.
     pub fn field(&self, json: &str) -> Option<&'static Field> {
         self.fields.iter().find_map(|field| match field {
-            Field { json: "", kind: Kind::Message(inline), .. } => inline.field(json),
+            Field { json: "", kind: FieldType::Message(inline), .. } => inline.field(json),
             _ => (field.json == json).then_some(field),
         })
     }
@@ -179,7 +188,7 @@ impl PartialEq for Message {
 
 impl Eq for Message {}
 
-/// Why bytes or JSON are not the message that they should be.
+/// An error from encoding or decoding a message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("unexpected EOF")]
@@ -194,10 +203,10 @@ pub enum Error {
     Tag(u64),
     #[error("exceeded the nesting limit of {DEPTH_MAX} messages")]
     Depth,
-    /// So many values that they would take more than [`MAX_BYTES`].
-    #[error("exceeded the memory of a body, {MAX_BYTES} bytes")]
+    /// The decoded values would need more than [`MAX_BYTES`].
+    #[error("decoded body exceeds the memory limit of {MAX_BYTES} bytes")]
     TooManyValues,
-    /// The words are Go's (`runtime/serializer/protobuf`).
+    /// The envelope prefix is missing. The message matches Go's `runtime/serializer/protobuf`.
     #[error(
         "provided data does not appear to be a protobuf message, expected prefix [107 56 115 0]"
     )]
@@ -206,11 +215,12 @@ pub enum Error {
     Encoding(String),
     #[error("frame of {0} bytes is over the limit of {FRAME_BYTES_MAX}")]
     Frame(usize),
-    /// The words are those of `encoding/json`: clients print them.
+    /// A value has the wrong JSON type. The message matches `encoding/json` because clients display
+    /// it.
     #[error("json: cannot unmarshal {got} into Go struct field {at} of type {want}")]
     Type { got: String, at: String, want: String },
-    /// A text that its type does not allow (a time, base64, a quantity), in Go's words, which do
-    /// not name the field.
+    /// A timestamp, base64 string or quantity is malformed. The message matches Go's, which omits
+    /// the field name.
     #[error("{0}")]
-    Text(String),
+    InvalidValue(String),
 }

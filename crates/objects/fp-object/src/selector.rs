@@ -9,7 +9,7 @@ pub use self::fields::{FieldSelector, FieldTerm};
 pub use self::labels::{LabelSelector, validate_label_selector};
 pub use self::requirement::{Operator, Requirement};
 
-/// A selector that cannot be read; its message is the client's (400).
+/// A selector parse error. The message is returned to the client with status 400.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub String);

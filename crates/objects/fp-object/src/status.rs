@@ -1,5 +1,5 @@
-//! Kubernetes' `Status`: every refusal that a client sees, with the code, reason and message that
-//! client-go parses (`apimachinery/pkg/api/errors/errors.go`).
+//! The Kubernetes `Status` used for all error responses, with the codes, reasons and messages that
+//! client-go expects (`apimachinery/pkg/api/errors/errors.go`).
 
 use fp_go::quote;
 use serde_json::json;
@@ -28,7 +28,7 @@ pub enum Reason {
     InternalError,
     Expired,
     ServiceUnavailable,
-    /// 501: the part is not built here yet.
+    /// The feature is not implemented yet (501).
     NotImplemented,
     Unknown,
 }
@@ -68,19 +68,19 @@ pub struct Cause {
     pub field: String,
 }
 
-/// `status.details`. Empty members are left out of the JSON.
+/// `status.details`. Empty fields are omitted from the JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Details {
     pub name: String,
     pub group: String,
-    /// Usually the resource, in lower case plural; the kind for `Invalid`.
+    /// Usually the lowercase plural resource name. For `Invalid` errors, it is the kind.
     pub kind: String,
     pub uid: String,
     pub causes: Vec<Cause>,
     pub retry_after_secs: u32,
 }
 
-/// A refusal. `Display` is its message.
+/// An API error. `Display` prints its message.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{message}")]
 pub struct Status {
@@ -88,20 +88,21 @@ pub struct Status {
     pub reason: Reason,
     pub message: String,
     pub details: Option<Box<Details>>,
-    /// For `410 Expired` of a paged list: the token that continues it inconsistently.
+    /// The token with which a client can continue a paginated list after `410 Expired`, at the cost
+    /// of consistency.
     pub continue_token: Option<String>,
 }
 
-/// `resource.group` of the object that a Status speaks of, and its name.
+/// The object that a [`Status`] refers to.
 #[derive(Clone, Copy, Debug)]
-pub struct About<'a> {
+pub struct StatusSubject<'a> {
     pub group: &'a str,
     pub resource: &'a str,
     pub name: &'a str,
 }
 
-impl About<'_> {
-    fn gr(&self) -> String {
+impl StatusSubject<'_> {
+    fn qualified_resource(&self) -> String {
         if self.group.is_empty() {
             self.resource.to_owned()
         } else {
@@ -137,49 +138,58 @@ impl Status {
         Self::new(401, Reason::Unauthorized, "Unauthorized")
     }
 
-    /// `configmaps "x" is forbidden: why`.
-    pub fn forbidden(about: About<'_>, why: impl std::fmt::Display) -> Self {
-        let message = match (about.resource, about.name) {
-            ("", _) => format!("forbidden: {why}"),
-            (_, "") => format!("{} is forbidden: {why}", about.gr()),
-            (_, name) => format!("{} {} is forbidden: {why}", about.gr(), quote(name)),
+    /// Returns a 403 error: `configmaps "x" is forbidden: <reason>`.
+    pub fn forbidden(subject: StatusSubject<'_>, reason: impl std::fmt::Display) -> Self {
+        let message = match (subject.resource, subject.name) {
+            ("", _) => format!("forbidden: {reason}"),
+            (_, "") => format!("{} is forbidden: {reason}", subject.qualified_resource()),
+            (_, name) => {
+                format!("{} {} is forbidden: {reason}", subject.qualified_resource(), quote(name))
+            }
         };
-        Self::new(403, Reason::Forbidden, message).with_details(about.details())
+        Self::new(403, Reason::Forbidden, message).with_details(subject.details())
     }
 
-    pub fn not_found(about: About<'_>) -> Self {
-        Self::new(404, Reason::NotFound, format!("{} {} not found", about.gr(), quote(about.name)))
-            .with_details(about.details())
+    pub fn not_found(subject: StatusSubject<'_>) -> Self {
+        Self::new(
+            404,
+            Reason::NotFound,
+            format!("{} {} not found", subject.qualified_resource(), quote(subject.name)),
+        )
+        .with_details(subject.details())
     }
 
-    /// What an unknown URL gets: client-go prints it as "the server could not find the requested
-    /// resource".
+    /// Returns the 404 error for an unknown URL.
     pub fn no_such_resource() -> Self {
         Self::new(404, Reason::NotFound, "the server could not find the requested resource")
             .with_details(Details::default())
     }
 
-    pub fn already_exists(about: About<'_>) -> Self {
+    pub fn already_exists(subject: StatusSubject<'_>) -> Self {
         Self::new(
             409,
             Reason::AlreadyExists,
-            format!("{} {} already exists", about.gr(), quote(about.name)),
+            format!("{} {} already exists", subject.qualified_resource(), quote(subject.name)),
         )
-        .with_details(about.details())
+        .with_details(subject.details())
     }
 
-    pub fn conflict(about: About<'_>, why: impl std::fmt::Display) -> Self {
+    pub fn conflict(subject: StatusSubject<'_>, reason: impl std::fmt::Display) -> Self {
         Self::new(
             409,
             Reason::Conflict,
-            format!("Operation cannot be fulfilled on {} {}: {why}", about.gr(), quote(about.name)),
+            format!(
+                "Operation cannot be fulfilled on {} {}: {reason}",
+                subject.qualified_resource(),
+                quote(subject.name)
+            ),
         )
-        .with_details(about.details())
+        .with_details(subject.details())
     }
 
-    /// 422 with a cause per error. `kind` is the object's kind, `name` its name.
+    /// Returns a 422 error for the given object, with one cause per field error.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: &[FieldError]) -> Self {
-        /// No further error is reported after this much text.
+        /// The total message size after which further errors are dropped.
         const TEXT_BYTES_MAX: usize = 64 << 10;
         let mut n_bytes = 0;
         let last = errors.iter().position(|error| {
@@ -217,19 +227,21 @@ impl Status {
             .with_details(Details { causes, ..Details::default() })
     }
 
-    /// 501: names the part that is not here yet.
-    pub fn not_implemented(part: impl std::fmt::Display) -> Self {
+    /// Returns a 501 error that names the missing feature.
+    pub fn not_implemented(feature: impl std::fmt::Display) -> Self {
         Self::new(
             501,
             Reason::NotImplemented,
-            format!("{part} is not served by this version of Ferroplane"),
+            format!("{feature} is not served by this version of Ferroplane"),
         )
     }
 
-    pub fn method_not_allowed(about: About<'_>, verb: &str) -> Self {
-        let message =
-            format!("{verb} is not supported on resources of kind {}", quote(&about.gr()));
-        let details = Details { name: String::new(), ..about.details() };
+    pub fn method_not_allowed(subject: StatusSubject<'_>, verb: &str) -> Self {
+        let message = format!(
+            "{verb} is not supported on resources of kind {}",
+            quote(&subject.qualified_resource())
+        );
+        let details = Details { name: String::new(), ..subject.details() };
         Self::new(405, Reason::MethodNotAllowed, message).with_details(details)
     }
 
@@ -241,7 +253,7 @@ impl Status {
         Self::new(406, Reason::NotAcceptable, message)
     }
 
-    /// `Request entity too large: limit is 3145728`.
+    /// Returns a 413 error, such as `Request entity too large: limit is 3145728`.
     pub fn too_large(message: impl std::fmt::Display) -> Self {
         Self::new(
             413,
@@ -254,7 +266,7 @@ impl Status {
         Self::new(410, Reason::Expired, message)
     }
 
-    /// `Timeout: message`.
+    /// Returns a 504 error: `Timeout: <message>`.
     pub fn timeout(message: impl std::fmt::Display, retry_after_secs: u32) -> Self {
         Self::new(504, Reason::Timeout, format!("Timeout: {message}"))
             .with_details(Details { retry_after_secs, ..Details::default() })
@@ -269,7 +281,7 @@ impl Status {
             .with_details(Details { retry_after_secs, ..Details::default() })
     }
 
-    /// The Status as Kubernetes prints it.
+    /// Converts the status to its Kubernetes JSON representation.
     pub fn to_json(&self) -> Value {
         let mut metadata = Object::new();
         if let Some(token) = &self.continue_token {
@@ -352,21 +364,21 @@ mod tests {
     }
 
     #[test]
-    fn prints_as_kubernetes() {
-        let about = About { group: "apps", resource: "deployments", name: "x" };
+    fn serializes_like_kubernetes() {
+        let subject = StatusSubject { group: "apps", resource: "deployments", name: "x" };
         check(
-            Status::not_found(about),
+            Status::not_found(subject),
             expect![[
                 r#"{"apiVersion":"v1","code":404,"details":{"group":"apps","kind":"deployments","name":"x"},"kind":"Status","message":"deployments.apps \"x\" not found","metadata":{},"reason":"NotFound","status":"Failure"}"#
             ]],
         );
-        let twice = FieldError::required("spec.x", "");
+        let repeated = FieldError::required("spec.x", "");
         check(
             Status::invalid(
                 "",
                 "Pod",
                 "p",
-                &[twice.clone(), twice, FieldError::invalid("spec.y", "v", "no")],
+                &[repeated.clone(), repeated, FieldError::invalid("spec.y", "v", "no")],
             ),
             expect![[
                 r#"{"apiVersion":"v1","code":422,"details":{"causes":[{"field":"spec.x","message":"Required value","reason":"FieldValueRequired"},{"field":"spec.x","message":"Required value","reason":"FieldValueRequired"},{"field":"spec.y","message":"Invalid value: \"v\": no","reason":"FieldValueInvalid"}],"kind":"Pod","name":"p"},"kind":"Status","message":"Pod \"p\" is invalid: [spec.x: Required value, spec.y: Invalid value: \"v\": no]","metadata":{},"reason":"Invalid","status":"Failure"}"#

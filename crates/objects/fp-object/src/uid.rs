@@ -1,6 +1,6 @@
-//! Object uids: random UUIDs (version 4), as text.
+//! Generates object UIDs, which are random (version 4) UUIDs.
 
-/// A new uid, as `metadata.uid` holds it.
+/// Returns a new value for `metadata.uid`.
 pub fn new() -> String {
     uuid::Uuid::new_v4().to_string()
 }

@@ -1,9 +1,9 @@
-//! YAML bodies as Kubernetes reads them: YAML 1.1 scalars by the rules of go-yaml v2
-//! (`sigs.k8s.io/yaml`), then JSON.
+//! Decodes YAML bodies to JSON like Kubernetes (`sigs.k8s.io/yaml`), resolving YAML 1.1 scalars
+//! with the rules of go-yaml v2.
 //!
-//! Built from parser events on an explicit stack. What aliases copy is counted before it is copied,
-//! so that an alias bomb costs nothing. Unlike Kubernetes, which drops what follows the first
-//! document unread, a second document is an error.
+//! Values are built from parser events on an explicit stack. Aliases are charged against a limit
+//! before they are expanded, so alias bombs are rejected cheaply. A second document is an error,
+//! whereas Kubernetes silently ignores it.
 
 mod encode;
 mod error;
@@ -15,25 +15,25 @@ use granit_parser::{Event, Options, Parser, ScalarStyle, Span, Tag};
 
 pub use self::encode::to_string;
 pub use self::error::Error;
-use crate::json::{self, Decoded, Items};
+use crate::json::{self, ArrayBuilder, DecodedObject};
 use crate::{Object, Value};
 
-/// How many nodes anchors and aliases of one body may copy.
+/// The maximum number of nodes that anchors and aliases may copy in one body.
 const COPIED_NODES_MAX: usize = 20_000;
-/// How many bytes of text they may copy.
+/// The maximum number of text bytes that anchors and aliases may copy in one body.
 const COPIED_BYTES_MAX: usize = 3 * 1024 * 1024;
 
-/// Decodes a body that must be a map. A key that comes twice is reported with its line; the last
-/// wins.
-pub fn decode(body: &[u8]) -> Result<Decoded, Error> {
-    let (value, strict) = decode_value(body)?;
+/// Decodes a body that must be a map. Duplicate keys are reported with their line numbers, and the
+/// last value wins.
+pub fn decode(body: &[u8]) -> Result<DecodedObject, Error> {
+    let (value, strict_errors) = decode_value(body)?;
     match value {
-        Value::Object(object) => Ok(Decoded { object, strict }),
+        Value::Object(object) => Ok(DecodedObject { object, strict_errors }),
         other => Err(json::Error::NotObject(json::type_name(&other)).into()),
     }
 }
 
-/// Decodes any YAML; an empty body is null.
+/// Decodes any YAML value. An empty body decodes to null.
 pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
     let text = std::str::from_utf8(body).map_err(|_| Error::Value("invalid UTF-8".into()))?;
     let mut options = Options::default();
@@ -46,16 +46,16 @@ pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
     for event in Parser::new_from_str_with_options(text, options) {
         let (event, span) =
             event.map_err(|e| Error::Syntax { line: e.marker().line(), message: e.info() })?;
-        builder.take(event, span)?;
+        builder.handle_event(event, span)?;
     }
-    let mut strict = Vec::new();
+    let mut strict_errors = Vec::new();
     if !builder.duplicates.is_empty() {
-        strict.push(format!("yaml: unmarshal errors:\n{}", builder.duplicates.join("\n")));
+        strict_errors.push(format!("yaml: unmarshal errors:\n{}", builder.duplicates.join("\n")));
     }
-    Ok((builder.root.unwrap_or(Value::Null), strict))
+    Ok((builder.root.unwrap_or(Value::Null), strict_errors))
 }
 
-/// Reads a configuration file. As in Go, a field without a value counts as absent.
+/// Decodes a configuration file. As in Go, null fields are treated as missing.
 pub fn decode_config<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, String> {
     fn drop_nulls(value: &mut Value) {
         match value {
@@ -72,7 +72,7 @@ pub fn decode_config<T: serde::de::DeserializeOwned>(text: &[u8]) -> Result<T, S
     serde_json::from_value(value).map_err(|error| error.to_string())
 }
 
-/// How much a node holds.
+/// The size of a node, including its descendants.
 #[derive(Clone, Copy, Default)]
 struct Size {
     nodes: usize,
@@ -93,17 +93,17 @@ impl Size {
 }
 
 enum Container {
-    List(Items),
+    List(ArrayBuilder),
     /// The members, and the key whose value comes next.
-    Map(Object, Option<Key>),
+    Map(Object, Option<MapKey>),
 }
 
-enum Key {
+enum MapKey {
     Text {
         text: String,
-        shown: String,
+        display: String,
     },
-    /// `<<`: the value's members come into this map.
+    /// The merge key `<<`, which copies the members of its value into this map.
     Merge,
 }
 
@@ -121,33 +121,34 @@ struct Builder {
     n_documents: usize,
     anchors: HashMap<usize, (Value, Size)>,
     copied: Size,
-    /// As JSON's parser estimates it; copies have a limit of their own.
+    /// The memory used so far, estimated as in the JSON parser. Alias copies are limited
+    /// separately.
     n_bytes: usize,
     duplicates: Vec<String>,
 }
 
 impl Builder {
-    fn take(&mut self, event: Event<'_>, span: Span) -> Result<(), Error> {
+    fn handle_event(&mut self, event: Event<'_>, span: Span) -> Result<(), Error> {
         let line = span.start.line();
         match event {
             Event::DocumentStart(..) => self.n_documents += 1,
             Event::Scalar(text, style, anchor, tag) => {
-                return self.scalar(&text, style, anchor, tag.as_deref(), line);
+                return self.add_scalar(&text, style, anchor, tag.as_deref(), line);
             }
             Event::Alias(id) => {
                 let Some((value, size)) = self.anchors.get(&id) else {
                     return Err(Error::Value("anchor contains itself".into()));
                 };
                 let size = *size;
-                charge(&mut self.copied, size)?;
+                charge_copy(&mut self.copied, size)?;
                 if self.stack.len() + size.depth > json::MAX_DEPTH {
                     return Err(json::Error::TooDeep.into());
                 }
                 let value = value.clone();
-                return self.value(value, size, line);
+                return self.add_node(value, size, line);
             }
             Event::SequenceStart(_, anchor, _) => {
-                self.open(Container::List(Items::default()), anchor, line)?
+                self.open(Container::List(ArrayBuilder::default()), anchor, line)?
             }
             Event::MappingStart(_, anchor, _) => {
                 self.open(Container::Map(Object::new(), None), anchor, line)?
@@ -158,8 +159,8 @@ impl Builder {
                     Container::List(items) => items.into_value(),
                     Container::Map(map, _) => Value::Object(map),
                 };
-                self.anchor(frame.anchor, &value, frame.size)?;
-                return self.value(value, frame.size, frame.line);
+                self.store_anchor(frame.anchor, &value, frame.size)?;
+                return self.add_node(value, frame.size, frame.line);
             }
             _ => {}
         }
@@ -194,16 +195,16 @@ impl Builder {
         }
     }
 
-    /// Keeps a copy of an anchored node.
-    fn anchor(&mut self, anchor: usize, value: &Value, size: Size) -> Result<(), Error> {
+    /// Stores a copy of the node if it has an anchor.
+    fn store_anchor(&mut self, anchor: usize, value: &Value, size: Size) -> Result<(), Error> {
         if anchor != 0 {
-            charge(&mut self.copied, size)?;
+            charge_copy(&mut self.copied, size)?;
             self.anchors.insert(anchor, (value.clone(), size));
         }
         Ok(())
     }
 
-    fn scalar(
+    fn add_scalar(
         &mut self,
         text: &str,
         style: ScalarStyle,
@@ -216,26 +217,27 @@ impl Builder {
             matches!(self.stack.last(), Some(Frame { container: Container::Map(_, None), .. }));
         let size = Size::of_scalar(text);
         if is_key && text == "<<" && is_plain && tag.is_none() {
-            return self.key(Key::Merge);
+            return self.set_pending_key(MapKey::Merge);
         }
         let value = resolve::scalar(text, is_plain, tag)?;
-        self.anchor(anchor, &value, size)?;
-        self.value(value, size, line)
+        self.store_anchor(anchor, &value, size)?;
+        self.add_node(value, size, line)
     }
 
-    fn key(&mut self, key: Key) -> Result<(), Error> {
-        if let Some(Frame { container: Container::Map(_, slot), .. }) = self.stack.last_mut() {
-            *slot = Some(key);
+    fn set_pending_key(&mut self, key: MapKey) -> Result<(), Error> {
+        if let Some(Frame { container: Container::Map(_, pending_key), .. }) = self.stack.last_mut()
+        {
+            *pending_key = Some(key);
         }
         Ok(())
     }
 
-    /// A whole node: the root, a list's item, a map's key or a map's value.
-    fn value(&mut self, value: Value, size: Size, line: usize) -> Result<(), Error> {
+    /// Adds a finished node as the root, a list item, a map key or a map value.
+    fn add_node(&mut self, value: Value, size: Size, line: usize) -> Result<(), Error> {
         let Some(frame) = self.stack.last_mut() else {
             if self.n_documents > 1 {
-                // An empty document after a last `---` is none.
-                return if value.is_null() { Ok(()) } else { Err(Error::Documents) };
+                // Ignore the empty document after a trailing `---`.
+                return if value.is_null() { Ok(()) } else { Err(Error::MultipleDocuments) };
             }
             self.root = Some(value);
             return self.charge(json::VALUE_BYTES);
@@ -245,11 +247,11 @@ impl Builder {
             Container::List(items) => items.push(value),
             Container::Map(map, key) => {
                 match key.take() {
-                    None => *key = Some(key_of(&value)?),
-                    Some(Key::Merge) => merge(map, value, line, &mut self.duplicates)?,
-                    Some(Key::Text { text, shown }) => {
+                    None => *key = Some(to_map_key(&value)?),
+                    Some(MapKey::Merge) => merge(map, value, line, &mut self.duplicates)?,
+                    Some(MapKey::Text { text, display: shown }) => {
                         if map.insert(text, value).is_some() {
-                            duplicate(&mut self.duplicates, &shown, line);
+                            record_duplicate(&mut self.duplicates, &shown, line);
                         }
                     }
                 }
@@ -260,26 +262,27 @@ impl Builder {
     }
 }
 
-fn charge(copied: &mut Size, size: Size) -> Result<(), Error> {
+fn charge_copy(copied: &mut Size, size: Size) -> Result<(), Error> {
     copied.nodes += size.nodes;
     copied.bytes += size.bytes;
     if copied.nodes > COPIED_NODES_MAX || copied.bytes > COPIED_BYTES_MAX {
-        Err(Error::Aliases)
+        Err(Error::ExcessiveAliasing)
     } else {
         Ok(())
     }
 }
 
-fn duplicate(out: &mut Vec<String>, shown: &str, line: usize) {
-    /// As many as JSON reports.
+fn record_duplicate(out: &mut Vec<String>, display: &str, line: usize) {
+    /// The same limit as for JSON.
     const DUPLICATES_MAX: usize = 100;
     if out.len() < DUPLICATES_MAX {
-        out.push(format!("  line {line}: key {shown} already set in map"));
+        out.push(format!("  line {line}: key {display} already set in map"));
     }
 }
 
-/// `<<`: a map, or a list of maps of which the first is the strongest. Unlike YAML says, go-yaml v2
-/// lets the merge win over what stands before it.
+/// Applies a merge key (`<<`). The value is a map or a list of maps, in which earlier maps take
+/// precedence. Contrary to the YAML spec, go-yaml v2 lets merged members override the keys before
+/// them.
 fn merge(
     map: &mut Object,
     value: Value,
@@ -287,28 +290,28 @@ fn merge(
     duplicates: &mut Vec<String>,
 ) -> Result<(), Error> {
     let maps = match value {
-        Value::Object(one) => vec![Value::Object(one)],
-        Value::Array(many) => many,
+        Value::Object(source) => vec![Value::Object(source)],
+        Value::Array(sources) => sources,
         _ => Vec::new(),
     };
     if maps.is_empty() || !maps.iter().all(Value::is_object) {
         return Err(Error::Value("map merge requires map or sequence of maps as the value".into()));
     }
-    for one in maps.into_iter().rev() {
-        let Value::Object(one) = one else { continue };
-        for (key, value) in one {
-            let shown = fp_go::quote(&key);
+    for source in maps.into_iter().rev() {
+        let Value::Object(source) = source else { continue };
+        for (key, value) in source {
+            let display = fp_go::quote(&key);
             if map.insert(key, value).is_some() {
-                duplicate(duplicates, &shown, line);
+                record_duplicate(duplicates, &display, line);
             }
         }
     }
     Ok(())
 }
 
-/// A map's key as text: numbers and booleans become their JSON.
-fn key_of(value: &Value) -> Result<Key, Error> {
-    let (text, shown) = match value {
+/// Converts a value to a map key. Numbers and booleans use their JSON text.
+fn to_map_key(value: &Value) -> Result<MapKey, Error> {
+    let (text, display) = match value {
         Value::String(text) => (text.clone(), fp_go::quote(text)),
         Value::Bool(_) | Value::Number(_) => (json::to_string(value), json::to_string(value)),
         other => {
@@ -318,23 +321,26 @@ fn key_of(value: &Value) -> Result<Key, Error> {
             )));
         }
     };
-    Ok(Key::Text { text, shown })
+    Ok(MapKey::Text { text, display })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn show(text: &str) -> String {
+    fn decode_to_string(text: &str) -> String {
         match decode_value(text.as_bytes()) {
-            Ok((value, strict)) => [vec![json::to_string(&value)], strict].concat().join(" "),
+            Ok((value, strict_errors)) => {
+                [vec![json::to_string(&value)], strict_errors].concat().join(" ")
+            }
             Err(e) => e.to_string(),
         }
     }
 
-    /// Results of `sigs.k8s.io/yaml`; syntax errors have our parser's words.
+    /// The expected values come from `sigs.k8s.io/yaml`, except that syntax errors use our parser's
+    /// messages.
     #[test]
-    fn reads_as_kubernetes() {
+    fn decodes_like_kubernetes() {
         for (text, want) in [
             ("a: |\n  foo", r#"{"a":"foo"}"#),
             (
@@ -370,7 +376,7 @@ mod tests {
             ("a: .nan", "json: unsupported value: NaN"),
             ("<<: 1", "yaml: map merge requires map or sequence of maps as the value"),
         ] {
-            assert_eq!(show(text), want, "{text}");
+            assert_eq!(decode_to_string(text), want, "{text}");
         }
         for broken in ["a: b: c", "a: *x", "a: 'x", "a: [1", "a: &x [*x]", "}"] {
             assert!(decode(broken.as_bytes()).is_err(), "{broken}");
@@ -380,15 +386,15 @@ mod tests {
     }
 
     #[test]
-    fn bombs_are_refused_at_once() {
+    fn rejects_alias_and_nesting_bombs() {
         let mut bomb = String::from("a0: &a0 [lol, lol, lol]\n");
         for level in 1..10 {
             let aliases = vec![format!("*a{}", level - 1); 9].join(", ");
             bomb.push_str(&format!("a{level}: &a{level} [{aliases}]\n"));
         }
-        assert_eq!(decode(bomb.as_bytes()), Err(Error::Aliases));
+        assert_eq!(decode(bomb.as_bytes()), Err(Error::ExcessiveAliasing));
         let wide = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), vec!["*a"; 100].join(", "));
-        assert_eq!(decode(wide.as_bytes()), Err(Error::Aliases));
+        assert_eq!(decode(wide.as_bytes()), Err(Error::ExcessiveAliasing));
         for deep in ["[".repeat(10_001), "- ".repeat(10_001), "{a: ".repeat(10_001)] {
             assert!(decode(deep.as_bytes()).is_err());
         }

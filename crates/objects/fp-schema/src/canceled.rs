@@ -1,6 +1,7 @@
-//! Work on definitions takes long, and ends early once nobody waits for it.
+//! Cooperative cancellation for slow work on definitions.
 //!
-//! What it returns then is incomplete. So only the caller who has gone may set the flag.
+//! Canceled work returns an incomplete result, so only set the flag once the result is no longer
+//! needed.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -10,25 +11,25 @@ thread_local! {
     static FLAG: RefCell<Arc<AtomicBool>> = RefCell::default();
 }
 
-/// Runs `work`, which ends early once `flag` is set.
-pub fn until<T>(flag: Arc<AtomicBool>, work: impl FnOnce() -> T) -> T {
-    /// Puts the flag back, even if the work panics.
-    struct Before(Arc<AtomicBool>);
-    impl Drop for Before {
+/// Runs `work` with `flag` as this thread's cancellation flag.
+pub fn with_flag<T>(flag: Arc<AtomicBool>, work: impl FnOnce() -> T) -> T {
+    /// Restores the previous flag, even if `work` panics.
+    struct RestoreFlag(Arc<AtomicBool>);
+    impl Drop for RestoreFlag {
         fn drop(&mut self) {
             FLAG.set(std::mem::take(&mut self.0));
         }
     }
-    let _before = Before(FLAG.replace(flag));
+    let _restore = RestoreFlag(FLAG.replace(flag));
     work()
 }
 
-/// Runs `work` to its end: others want its result, too.
-pub fn never<T>(work: impl FnOnce() -> T) -> T {
-    until(Arc::default(), work)
+/// Runs `work` with cancellation disabled. Use this if other callers share the result.
+pub fn suppress<T>(work: impl FnOnce() -> T) -> T {
+    with_flag(Arc::default(), work)
 }
 
-/// Whether to stop.
+/// Returns whether the current work has been canceled.
 pub fn is_set() -> bool {
     FLAG.with_borrow(|flag| flag.load(Ordering::Relaxed))
 }
@@ -38,12 +39,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holds_for_its_work_alone() {
+    fn flag_is_scoped_to_closure() {
         let flag = Arc::new(AtomicBool::new(true));
         assert!(!is_set());
-        until(flag, || {
+        with_flag(flag, || {
             assert!(is_set());
-            never(|| assert!(!is_set()));
+            suppress(|| assert!(!is_set()));
             assert!(is_set());
         });
         assert!(!is_set());

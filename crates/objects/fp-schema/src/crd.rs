@@ -1,10 +1,12 @@
-//! CustomResourceDefinitions (`apiextensions.k8s.io/v1`): validation in Kubernetes' words, the
-//! conditions of their names, and what serves their objects. Their defaults are fp-builtin's.
+//! Validates CustomResourceDefinitions (`apiextensions.k8s.io/v1`), computes their naming
+//! conditions and converts them to `ResourceInfo`. Their defaults are applied in `fp-builtin`.
 //!
-//! Kubernetes validates its internal form, in which what all versions have in common stands at the
-//! top, so that a CRD of one version hears of `spec.validation.openAPIV3Schema`; so do we.
+//! Error messages match Kubernetes. It validates an internal form in which fields shared by all
+//! versions move to the top level, so errors for a single-version CRD refer to
+//! `spec.validation.openAPIV3Schema`.
 //!
-//! Deliberately absent: the leniency that Kubernetes shows to CRDs stored before a rule existed.
+//! Kubernetes' exemptions for CRDs stored before a rule was introduced are deliberately not
+//! implemented.
 
 mod approval;
 pub mod conditions;
@@ -19,39 +21,43 @@ mod validation;
 use std::collections::HashSet;
 
 use fp_base::well_known::BOUND_CRD;
-pub use fp_cel::program::Effort;
+pub use fp_cel::program::CompileBudget;
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names as forms, object_meta};
 
 use self::fields::versions;
 pub use self::info::{Error, from_crd};
-pub use self::validation::schema::{Checked, Costs, Status, unrecognized_formats, validate_schema};
+pub use self::validation::schema::{
+    CostLimit, StatusSubresource, ValidationOptions, unrecognized_formats, validate_schema,
+};
 use self::validation::spec;
 pub use self::validation::spec::validate_names;
-use crate::Sub;
-use crate::structural::size;
+use crate::Subresource;
+use crate::structural::check_size;
 
-/// Kubernetes has no limit; each version costs a compiled schema and its discovery.
+/// The maximum number of versions. Kubernetes has no limit, but each version needs a compiled
+/// schema and a discovery entry.
 const VERSIONS_MAX: usize = 100;
 
-/// What is too large or too deep to look at any closer: too many versions, or a version's schema.
-pub fn oversized(crd: &Object) -> Option<FieldError> {
-    let up = Path::Root.child("spec");
-    let up = up.child("versions");
+/// Returns an error if the CRD has too many versions, or a schema that is too large or too deep to
+/// validate.
+pub fn size_limit_error(crd: &Object) -> Option<FieldError> {
+    let parent = Path::Root.child("spec");
+    let parent = parent.child("versions");
     let n_versions = versions(crd).len();
     if n_versions > VERSIONS_MAX {
-        let why = format!("must have at most {VERSIONS_MAX} items");
-        return Some(FieldError::invalid(up, n_versions, why));
+        let detail = format!("must have at most {VERSIONS_MAX} items");
+        return Some(FieldError::invalid(parent, n_versions, detail));
     }
-    versions(crd).iter().enumerate().find_map(|(at, version)| {
-        let why = size(version.get("schema")?.get("openAPIV3Schema")?).err()?;
-        let version = up.index(at);
-        Some(FieldError::invalid(version.child("schema").child("openAPIV3Schema"), "", why))
+    versions(crd).iter().enumerate().find_map(|(index, version)| {
+        let detail = check_size(version.get("schema")?.get("openAPIV3Schema")?).err()?;
+        let version = parent.index(index);
+        Some(FieldError::invalid(version.child("schema").child("openAPIV3Schema"), "", detail))
     })
 }
 
-/// Validates a CRD to create.
+/// Validates a new CRD.
 pub fn validate(crd: &Object) -> Vec<FieldError> {
     let metadata = Path::Root.child("metadata");
     let mut errors = object_meta::validate(crd, false, forms::name_is_dns_subdomain, metadata);
@@ -59,22 +65,22 @@ pub fn validate(crd: &Object) -> Vec<FieldError> {
         let group = crd.text(&["spec", "group"]).filter(|g| !g.is_empty()).unwrap_or("core");
         let plural = crd.text(&["spec", "names", "plural"]).unwrap_or("");
         if !crd.name().is_empty() && crd.name() != format!("{plural}.{group}") {
-            let why = "must be spec.names.plural+\".\"+spec.group";
-            errors.push(FieldError::invalid(metadata.child("name"), crd.name(), why));
+            let detail = "must be spec.names.plural+\".\"+spec.group";
+            errors.push(FieldError::invalid(metadata.child("name"), crd.name(), detail));
         }
     }
     errors.extend(spec::validate(crd, None));
     conversion::validate(crd, None, &mut errors);
     validate_status(crd, &mut errors);
     approval::validate(crd, None, &mut errors);
-    validate_preserving(crd, &mut errors);
+    validate_preserve_unknown_fields(crd, &mut errors);
     errors
 }
 
-/// Validates a CRD to update.
-pub fn validate_update(crd: &Object, old: &Object, sub: Sub) -> Vec<FieldError> {
+/// Validates an update to a CRD.
+pub fn validate_update(crd: &Object, old: &Object, sub: Subresource) -> Vec<FieldError> {
     let mut errors = object_meta::validate_update(crd, old, Path::Root.child("metadata"));
-    if sub == Sub::Status {
+    if sub == Subresource::Status {
         let accepted = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object);
         let status = Path::Root.child("status");
         errors.extend(
@@ -88,20 +94,21 @@ pub fn validate_update(crd: &Object, old: &Object, sub: Sub) -> Vec<FieldError> 
     validate_status(crd, &mut errors);
     approval::validate(crd, Some(old), &mut errors);
     if old.at(&["spec", "preserveUnknownFields"]) != Some(&Value::Bool(true)) {
-        validate_preserving(crd, &mut errors);
+        validate_preserve_unknown_fields(crd, &mut errors);
     }
     errors
 }
 
-/// Warnings for a create, or an update when `old` is given: formats that nobody enforces.
+/// Returns warnings about unrecognized formats. On update, skips the formats that `old` already
+/// used.
 pub fn warnings(crd: &Object, old: Option<&Object>) -> Vec<String> {
-    let of = |crd: &Object| -> Vec<String> {
+    let formats_of = |crd: &Object| -> Vec<String> {
         let schemas = versions(crd).iter().filter_map(|v| v.get("schema")?.get("openAPIV3Schema"));
         schemas.flat_map(unrecognized_formats).collect()
     };
-    let mut told: HashSet<String> = old.map(of).unwrap_or_default().into_iter().collect();
-    let fresh = of(crd).into_iter().filter(|format| told.insert(format.clone()));
-    fresh.map(|format| format!("unrecognized format {}", fp_go::quote(&format))).collect()
+    let mut seen: HashSet<String> = old.map(formats_of).unwrap_or_default().into_iter().collect();
+    let new_formats = formats_of(crd).into_iter().filter(|format| seen.insert(format.clone()));
+    new_formats.map(|format| format!("unrecognized format {}", fp_go::quote(&format))).collect()
 }
 
 fn stored_versions(crd: &Object) -> Vec<&str> {
@@ -116,7 +123,7 @@ fn validate_status(crd: &Object, errors: &mut Vec<FieldError>) {
     }
     let path = status.child("storedVersions");
     let stored = stored_versions(crd);
-    let shown = crd.at(&["status", "storedVersions"]).cloned().unwrap_or_default();
+    let bad_value = crd.at(&["status", "storedVersions"]).cloned().unwrap_or_default();
     if stored.is_empty() {
         errors.push(FieldError::invalid(
             path,
@@ -129,25 +136,25 @@ fn validate_status(crd: &Object, errors: &mut Vec<FieldError>) {
     for version in versions(crd).iter().filter(|v| v["storage"] == true) {
         let name = version["name"].as_str().unwrap_or("");
         if !stored.contains(&name) {
-            let why = format!("must have the storage version {name}");
-            errors.push(FieldError::invalid(path, shown.clone(), why));
+            let detail = format!("must have the storage version {name}");
+            errors.push(FieldError::invalid(path, bad_value.clone(), detail));
         }
     }
-    for (at, name) in stored.iter().enumerate().filter(|(_, name)| !names.contains(name)) {
-        let why = format!(
+    for (index, name) in stored.iter().enumerate().filter(|(_, name)| !names.contains(name)) {
+        let detail = format!(
             "missing from spec.versions; {name} was previously a storage version, and must remain in \
              spec.versions until a storage migration ensures no data remains persisted in {name} and \
              removes {name} from status.storedVersions"
         );
-        errors.push(FieldError::invalid(path.index(at), *name, why));
+        errors.push(FieldError::invalid(path.index(index), *name, detail));
     }
 }
 
-fn validate_preserving(crd: &Object, errors: &mut Vec<FieldError>) {
+fn validate_preserve_unknown_fields(crd: &Object, errors: &mut Vec<FieldError>) {
     if crd.at(&["spec", "preserveUnknownFields"]) == Some(&Value::Bool(true)) {
-        let why = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in \
+        let detail = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in \
                    spec.versions[*].schema instead";
-        errors.push(FieldError::invalid("spec.preserveUnknownFields", true, why));
+        errors.push(FieldError::invalid("spec.preserveUnknownFields", true, detail));
     }
 }
 

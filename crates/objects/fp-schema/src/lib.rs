@@ -1,7 +1,8 @@
-//! What a resource is: names, versions, schema, columns, strategy. Built-ins and CRDs alike become
-//! an `Arc<ResourceInfo>` and take one path through the server.
+//! Describes API resources: their names, versions, schemas, columns and strategies. Built-ins and
+//! CRDs are both represented as an `Arc<ResourceInfo>`, so they share one code path through the
+//! server.
 //!
-//! Deliberately absent: the store, HTTP, clusters.
+//! This crate does not depend on the store, HTTP or clusters.
 
 pub mod canceled;
 pub mod crd;
@@ -13,5 +14,5 @@ pub mod table;
 
 pub use crd::from_crd;
 pub use resource::{
-    Column, Convert, Origin, ResourceInfo, Scale, Scope, Strategy, Sub, VersionInfo,
+    Column, Converter, Origin, ResourceInfo, Scale, Scope, Strategy, Subresource, VersionInfo,
 };

@@ -1,25 +1,26 @@
-//! How the parts of an object merge: for each place of a kind whether it is one value or many, and
-//! by what the items of its lists are told apart. Server-side apply works by it (`fp-apply`).
+//! Merge schemas for server-side apply (`fp-apply`). They specify whether each field is atomic or
+//! granular, and how list items are identified.
 //!
-//! One tree for built-ins and custom resources, made of their OpenAPI schema by the rules of
-//! `kube-openapi/pkg/schemaconv`.
-//! Invariant: every [`TypeId`] of a schema names one of its nodes.
+//! Built-ins and custom resources use the same representation. It is derived from their OpenAPI
+//! schemas following `kube-openapi/pkg/schemaconv`.
+//!
+//! Invariant: every [`TypeId`] in a schema refers to one of its nodes.
 
 mod build;
 
 use fp_object::Value;
 
-/// Gives the schema of a built-in component by its name.
-pub type Component<'a> = &'a dyn Fn(&str) -> Option<&'static Value>;
+/// Looks up the schema of a built-in component by name.
+pub type ComponentLookup<'a> = &'a dyn Fn(&str) -> Option<&'static Value>;
 
-/// The type of one place, valid in its own [`Schema`] only.
+/// The index of a type. It is only valid in the [`Schema`] it came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TypeId(u32);
 
 impl TypeId {
-    /// Anything; maps and lists in it are one value each.
+    /// Any value. Maps and lists are atomic.
     pub const ATOMIC: Self = Self(0);
-    /// Anything; the members of maps merge, lists are one value.
+    /// Any value. Maps are merged by member, and lists are atomic.
     pub const DEDUCED: Self = Self(1);
     pub const STRING: Self = Self(2);
     pub const NUMERIC: Self = Self(3);
@@ -28,7 +29,7 @@ impl TypeId {
     pub const SCALAR: Self = Self(5);
 }
 
-/// A kind's types.
+/// The merge types of one kind.
 #[derive(Debug)]
 pub struct Schema {
     nodes: Vec<Node>,
@@ -45,13 +46,14 @@ impl Schema {
     }
 }
 
-/// What a value of a type may be. With several forms, the value decides.
+/// A type. If more than one of `scalar`, `list` and `map` is set, the one that matches the value
+/// applies.
 #[derive(Clone, Debug, Default)]
 pub struct Node {
     pub scalar: Option<Scalar>,
     pub list: Option<List>,
     pub map: Option<Map>,
-    /// A component of its own, not written where it is used.
+    /// Whether this is a named component rather than an inline type.
     pub named: bool,
 }
 
@@ -73,7 +75,7 @@ pub struct List {
 pub enum ListKind {
     Atomic,
     Set,
-    /// The items' key members.
+    /// Items are identified by these key fields.
     Map(Box<[Box<str>]>),
 }
 
@@ -81,8 +83,8 @@ pub enum ListKind {
 pub struct Map {
     /// Sorted by name.
     pub fields: Box<[Field]>,
-    /// The type of members that are no field; `None`: there are none.
-    pub rest: Option<TypeId>,
+    /// The type of members not listed in `fields`, or `None` if they are not allowed.
+    pub additional: Option<TypeId>,
     pub atomic: bool,
 }
 
@@ -99,9 +101,9 @@ impl Map {
         Some(&self.fields[at])
     }
 
-    /// The type of a member, whether field or not.
+    /// Returns the type of a member, falling back to `additional` if it is not a declared field.
     pub fn member(&self, name: &str) -> Option<TypeId> {
-        self.field(name).map(|field| field.id).or(self.rest)
+        self.field(name).map(|field| field.id).or(self.additional)
     }
 }
 

@@ -1,8 +1,9 @@
-//! OpenAPI v3: one document per group-version of a cluster, as kubectl reads it to validate, apply
-//! and explain (`kube-openapi/pkg/builder3`, `apiextensions/pkg/controller/openapi/builder`).
+//! Builds one OpenAPI v3 document per group-version of a cluster. kubectl uses these for
+//! validation, `apply` and `explain` (`kube-openapi/pkg/builder3`,
+//! `apiextensions/pkg/controller/openapi/builder`).
 //!
-//! A CRD's descriptions are kept; Kubernetes' own come from a dependency ([`crate::openapi::docs`]), and
-//! what it does not have is left out.
+//! CRDs keep their own descriptions. Descriptions of Kubernetes types come from [`docs`] and are
+//! omitted where it has none.
 
 pub mod docs;
 mod listing;
@@ -21,12 +22,11 @@ use sha2::{Digest, Sha512};
 pub use self::listing::Listing;
 use self::names::{META_V1, PREFIX};
 pub use self::names::{component_name, path_of};
-use crate::resource::Source;
+use crate::resource::SchemaSource;
 use crate::{ResourceInfo, canceled};
 
-/// The document of a group-version, as JSON. `infos` are the cluster's resources; those that the
-/// group-version does not serve are passed over. `component` gives the schema of a built-in
-/// component by its name.
+/// Builds the JSON document for a group-version. `infos` lists the cluster's resources, of which
+/// only those served in `gv` are included. `component` looks up built-in schemas by name.
 pub fn document(
     gv: &Gv,
     infos: &[&ResourceInfo],
@@ -41,10 +41,10 @@ pub fn document(
         }
         let (mut paths, mut schemas) = (Object::new(), Object::new());
         match &version.openapi {
-            Source::Builtin(_) => builtin = true,
-            Source::Crd(schema) => schema::insert(info, version, Some(schema), &mut schemas),
-            Source::None if info.is_builtin() => continue,
-            Source::None => schema::insert(info, version, None, &mut schemas),
+            SchemaSource::Builtin(_) => builtin = true,
+            SchemaSource::Crd(schema) => schema::insert(info, version, Some(schema), &mut schemas),
+            SchemaSource::None if info.is_builtin() => continue,
+            SchemaSource::None => schema::insert(info, version, None, &mut schemas),
         }
         paths::insert(gv, info, version, &mut paths);
         document.add(paths, schemas);
@@ -65,30 +65,30 @@ pub fn document(
     })
 }
 
-/// A document whose parts are written as soon as they are complete. A cluster may serve thousands
-/// of resources, and as values they would take ten times the memory.
+/// A document whose parts are serialized as soon as they are complete. A cluster may serve
+/// thousands of resources, which would take ten times as much memory as `Value`s.
 #[derive(Default)]
 struct Document {
     paths: BTreeMap<String, Vec<u8>>,
     schemas: BTreeMap<String, Vec<u8>>,
     /// The components that the parts refer to.
-    wanted: BTreeSet<String>,
+    referenced: BTreeSet<String>,
 }
 
 impl Document {
     fn add(&mut self, paths: Object, schemas: Object) {
         for (parts, into) in [(paths, &mut self.paths), (schemas, &mut self.schemas)] {
             for (name, part) in parts {
-                references(&part, &mut self.wanted);
+                collect_references(&part, &mut self.referenced);
                 into.insert(name, json::to_vec(&part));
             }
         }
     }
 
-    /// Adds the built-in components that are referred to, and writes the whole.
+    /// Adds the referenced built-in components and serializes the document.
     fn finish(mut self, info: &Value, component: &dyn Fn(&str) -> Option<Value>) -> Vec<u8> {
-        let known = |name: &str| self.schemas.contains_key(name);
-        let builtin = components(self.wanted, &known, component);
+        let is_present = |name: &str| self.schemas.contains_key(name);
+        let builtin = resolve_components(self.referenced, &is_present, component);
         self.schemas.extend(builtin.into_iter().map(|(name, part)| (name, json::to_vec(&part))));
         let mut out = br#"{"components":{"schemas":"#.to_vec();
         write_members(&self.schemas, &mut out);
@@ -103,18 +103,19 @@ impl Document {
 
 fn write_members(members: &BTreeMap<String, Vec<u8>>, out: &mut Vec<u8>) {
     out.push(b'{');
-    for (at, (name, written)) in members.iter().enumerate() {
+    for (at, (name, encoded)) in members.iter().enumerate() {
         if at > 0 {
             out.push(b',');
         }
         out.extend(json::to_vec(name));
         out.push(b':');
-        out.extend(written);
+        out.extend(encoded);
     }
     out.push(b'}');
 }
 
-/// The index at `/openapi/v3` of documents by their path (`api/v1`, `apis/apps/v1`) and hash.
+/// Builds the index served at `/openapi/v3` from each document's path (`api/v1`, `apis/apps/v1`)
+/// and hash.
 pub fn index<'a>(documents: impl IntoIterator<Item = (&'a str, &'a str)>) -> Value {
     let mut paths = Object::new();
     for (path, hash) in documents {
@@ -124,7 +125,8 @@ pub fn index<'a>(documents: impl IntoIterator<Item = (&'a str, &'a str)>) -> Val
     json!({"paths": paths})
 }
 
-/// A document's hash in the index, from what it is made of: SHA-512 in capitals.
+/// Returns the hash that identifies a document in the index: the SHA-512 of `content` in uppercase
+/// hex.
 pub fn hash(content: &[u8]) -> String {
     hex::encode_upper(Sha512::digest(content))
 }
@@ -133,43 +135,45 @@ fn builtin_info() -> Value {
     json!({"title": "Kubernetes", "version": "1.36"})
 }
 
-/// Go builds the documents of definitions with a scheme that lacks three groups of the server's.
+/// Removes three groups from the kinds of `DeleteOptions`, because Go builds CRD documents with a
+/// scheme that lacks them.
 fn trim_delete_options(schema: &mut Value) {
     let kinds = schema.get_mut("x-kubernetes-group-version-kind").and_then(Value::as_array_mut);
     if let Some(kinds) = kinds {
-        let lacks = ["admission.k8s.io", "apiextensions.k8s.io", "imagepolicy.k8s.io"];
-        kinds.retain(|kind| kind["group"].as_str().is_none_or(|group| !lacks.contains(&group)));
+        let excluded = ["admission.k8s.io", "apiextensions.k8s.io", "imagepolicy.k8s.io"];
+        kinds.retain(|kind| kind["group"].as_str().is_none_or(|group| !excluded.contains(&group)));
     }
 }
 
-/// Adds the built-in components that paths and schemas refer to, and those that these refer to.
+/// Adds the built-in components that `paths` and `schemas` reference, directly or transitively.
 fn add_components(paths: &Object, schemas: &mut Object, component: &dyn Fn(&str) -> Option<Value>) {
-    let mut wanted = BTreeSet::new();
-    paths.values().chain(schemas.values()).for_each(|v| references(v, &mut wanted));
-    let found = components(wanted, &|name| schemas.contains_key(name), component);
-    schemas.extend(found);
+    let mut referenced = BTreeSet::new();
+    paths.values().chain(schemas.values()).for_each(|v| collect_references(v, &mut referenced));
+    let resolved = resolve_components(referenced, &|name| schemas.contains_key(name), component);
+    schemas.extend(resolved);
 }
 
-/// The components that are wanted, and those that they refer to, but for those that are known.
-fn components(
-    mut wanted: BTreeSet<String>,
-    known: &dyn Fn(&str) -> bool,
+/// Returns the `referenced` components and their transitive references, skipping any for which
+/// `is_present` is true.
+fn resolve_components(
+    mut referenced: BTreeSet<String>,
+    is_present: &dyn Fn(&str) -> bool,
     component: &dyn Fn(&str) -> Option<Value>,
 ) -> Object {
-    let mut found = Object::new();
-    while let Some(name) = wanted.pop_first() {
-        if known(&name) || found.contains_key(&name) {
+    let mut resolved = Object::new();
+    while let Some(name) = referenced.pop_first() {
+        if is_present(&name) || resolved.contains_key(&name) {
             continue;
         }
         if let Some(schema) = component(&name) {
-            references(&schema, &mut wanted);
-            found.insert(name, schema);
+            collect_references(&schema, &mut referenced);
+            resolved.insert(name, schema);
         }
     }
-    found
+    resolved
 }
 
-fn references(value: &Value, out: &mut BTreeSet<String>) {
+fn collect_references(value: &Value, out: &mut BTreeSet<String>) {
     match value {
         Value::Object(map) => {
             for (key, item) in map {
@@ -177,11 +181,11 @@ fn references(value: &Value, out: &mut BTreeSet<String>) {
                     Some(name) if key == "$ref" => {
                         out.insert(name.to_owned());
                     }
-                    _ => references(item, out),
+                    _ => collect_references(item, out),
                 }
             }
         }
-        Value::Array(list) => list.iter().for_each(|item| references(item, out)),
+        Value::Array(list) => list.iter().for_each(|item| collect_references(item, out)),
         _ => {}
     }
 }

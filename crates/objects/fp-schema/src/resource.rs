@@ -1,4 +1,4 @@
-//! [`ResourceInfo`]: one resource as data.
+//! Defines [`ResourceInfo`], the description of an API resource.
 
 use std::sync::Arc;
 
@@ -20,52 +20,53 @@ pub enum Scope {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     Builtin,
-    /// A CRD of the cluster, by name and uid.
+    /// A CRD defined in the cluster itself.
     Crd {
         name: Arc<str>,
         uid: Arc<str>,
     },
-    /// A CRD of `system:system-crds`: present in every cluster.
+    /// A CRD in `system:system-crds`, available in every cluster.
     System {
         name: Arc<str>,
     },
-    /// A CRD of `system:bound-crds`, served through an APIBinding.
+    /// A CRD in `system:bound-crds`, served through an APIBinding.
     Bound {
         name: Arc<str>,
         schema_name: Arc<str>,
     },
 }
 
-/// Which part of an object a write is for.
+/// The part of an object that a write targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sub {
+pub enum Subresource {
     Main,
     Status,
-    /// The main part and the status of a custom resource at once. No URL means it: it is for
-    /// callers in the process, who may write both.
-    Whole,
+    /// Both the main resource and the status of a custom resource. No URL maps to this, so only
+    /// in-process callers can use it.
+    MainAndStatus,
     Scale,
-    /// `finalize` of a namespace, `approval` of a certificate request, ...
+    /// Any other subresource, such as a namespace's `finalize` or a certificate request's
+    /// `approval`.
     Other(&'static str),
 }
 
-/// A printer column (`metav1.TableColumnDefinition`) and where its cell comes from.
+/// A printer column (`metav1.TableColumnDefinition`) and the source of its values.
 #[derive(Clone, Debug)]
 pub struct Column {
     pub name: String,
-    /// `string`, `integer`, `number`, `boolean`, `date`.
+    /// One of `string`, `integer`, `number`, `boolean` and `date`.
     pub kind: String,
     pub format: String,
     pub description: String,
     pub priority: i32,
-    pub cell: Cell,
+    pub cell: CellSource,
 }
 
 #[derive(Clone, Debug)]
-pub enum Cell {
-    /// A CRD's JSONPath, `.spec.x`.
+pub enum CellSource {
+    /// A JSONPath from a CRD, such as `.spec.x`.
     JsonPath(String),
-    /// A built-in's own function: the object to a cell.
+    /// A function that computes the cell for a built-in object.
     Fn(fn(&Object) -> Value),
 }
 
@@ -77,34 +78,37 @@ pub struct Scale {
     pub label_selector: Option<String>,
 }
 
-/// What a built-in resource does beyond what its descriptor says; `None` in a [`ResourceInfo`] is
-/// a custom resource, which its schema rules.
+/// The kind-specific behaviour of a built-in resource. Custom resources have no strategy and are
+/// driven by their schema instead.
 pub struct Strategy {
-    /// Fills in Kubernetes' defaults, on every decode.
+    /// Applies Kubernetes' defaults. Runs on every decode.
     pub default: fn(&mut Object),
-    /// Before validation of a create: drops status, sets generation, hashes, finalizers.
+    /// Prepares a new object for validation, for example by clearing its status or setting its
+    /// generation and finalizers.
     pub prepare_create: fn(&mut Object),
-    /// Before validation of an update: keeps what this part may not change, bumps generation.
-    pub prepare_update: fn(&mut Object, &Object, Sub),
+    /// Prepares an update for validation. Restores the fields that the subresource may not change
+    /// and bumps the generation.
+    pub prepare_update: fn(&mut Object, &Object, Subresource),
     pub validate: fn(&Object) -> Vec<FieldError>,
-    pub validate_update: fn(&Object, &Object, Sub) -> Vec<FieldError>,
-    /// Field labels that a selector may name beyond `metadata.name` and `metadata.namespace`.
+    pub validate_update: fn(&Object, &Object, Subresource) -> Vec<FieldError>,
+    /// The fields that selectors can use in addition to `metadata.name` and `metadata.namespace`.
     pub field_labels: &'static [&'static str],
-    /// The value of such a field label.
+    /// Returns the value of one of the `field_labels`.
     pub field_value: fn(&Object, &str) -> String,
     pub allow_create_on_update: bool,
-    /// An update without resourceVersion is allowed.
+    /// Whether updates may omit `resourceVersion`.
     pub allow_unconditional_update: bool,
-    /// Paths that a write of this part does not change, and so gives no manager
-    /// (`GetResetFields`).
-    pub reset_fields: fn(Sub) -> &'static [&'static [&'static str]],
-    /// Subresources beside `status` and `scale`: `finalize`, `token`, `approval`.
+    /// Returns the paths that a write to the subresource cannot change, and therefore never takes
+    /// ownership of (`GetResetFields`).
+    pub reset_fields: fn(Subresource) -> &'static [&'static [&'static str]],
+    /// Subresources other than `status` and `scale`, such as `finalize`, `token` and `approval`.
     pub subresources: &'static [&'static str],
-    /// How long a deleted object lives by default, seconds; `None`: deletion is never graceful.
+    /// The default deletion grace period, or `None` if deletion is never graceful.
     pub grace_secs: Option<i64>,
-    /// Names the part that is missing when a create answers 501.
-    pub create_not_built: Option<&'static str>,
-    /// Not stored: its create is answered by the server (reviews).
+    /// If set, creates fail with a 501 error that names this unimplemented feature.
+    pub create_unimplemented: Option<&'static str>,
+    /// Whether the server computes the response to a create without storing anything, as it does
+    /// for reviews.
     pub virtual_only: bool,
 }
 
@@ -113,36 +117,38 @@ pub struct Strategy {
 pub struct VersionInfo {
     pub name: Arc<str>,
     pub served: bool,
-    /// The warning that a deprecated version's requests carry.
+    /// The warning returned to clients if this version is deprecated.
     pub deprecated: Option<String>,
-    /// Custom resources: prune, default and validate by it. Built-ins: `None`.
+    /// The schema used to prune, default and validate custom resources. `None` for built-ins.
     pub schema: Option<Arc<Structural>>,
-    /// Has a status subresource.
+    /// Whether the version has a status subresource.
     pub status: bool,
     pub scale: Option<Scale>,
     pub columns: Vec<Column>,
-    /// Paths of a CRD's `selectableFields`, `.spec.x`.
+    /// The paths in a CRD's `selectableFields`, such as `.spec.x`.
     pub selectable: Vec<String>,
-    /// The OpenAPI v3 schema of the kind, as JSON, and the schemas it refers to by
-    /// `#/components/schemas/<name>`; built when asked.
-    pub openapi: Source,
+    /// The source of the kind's OpenAPI v3 schema. Documents are built from it on demand.
+    pub openapi: SchemaSource,
 }
 
 impl VersionInfo {
-    /// How a custom resource's objects merge; those with equal schemas share it. `None`: a
-    /// built-in.
-    pub fn merge_schema(&self, component: merge::Component<'_>) -> Option<&Arc<merge::Schema>> {
+    /// Returns the merge schema of a custom resource, or `None` for a built-in. Versions with
+    /// identical schemas share it.
+    pub fn merge_schema(
+        &self,
+        component: merge::ComponentLookup<'_>,
+    ) -> Option<&Arc<merge::Schema>> {
         let structural = self.schema.as_ref()?;
         Some(structural.merge.get_or_init(|| {
             Arc::new(match &self.openapi {
-                Source::Crd(schema) => merge::Schema::custom(schema, component),
+                SchemaSource::Crd(schema) => merge::Schema::custom(schema, component),
                 _ => merge::Schema::deduced(),
             })
         }))
     }
 }
 
-/// A resource. Shared by content: every workspace that binds an API holds the same one.
+/// The description of a resource. All workspaces that bind the same API share one instance.
 #[derive(Clone)]
 pub struct ResourceInfo {
     pub gr: Gr,
@@ -154,42 +160,43 @@ pub struct ResourceInfo {
     pub scope: Scope,
     pub segment: Segment,
     pub origin: Origin,
-    /// In discovery order: the preferred one first.
+    /// The versions in discovery order, starting with the preferred one.
     pub versions: Vec<VersionInfo>,
-    /// Index of the version that is stored.
+    /// The index of the storage version in `versions`.
     pub storage: usize,
     pub strategy: Option<&'static Strategy>,
-    /// Built-ins: how the value is written, on the wire and in the store.
+    /// The protobuf descriptor for the wire and storage formats. Only set for built-ins.
     pub proto: Option<&'static fp_object::proto::Message>,
-    /// Verbs in discovery, sorted.
+    /// The verbs listed in discovery.
     pub verbs: Vec<&'static str>,
-    /// The CRD is being deleted: creates are refused.
+    /// Whether the CRD is being deleted, in which case creates are rejected.
     pub terminating: bool,
-    /// kcp's `PathSegmentName`: names need only be a valid path segment.
+    /// Whether any valid path segment is accepted as a name (kcp's `PathSegmentName`).
     pub path_segment_names: bool,
-    /// How an object of one version becomes another. `None` changes only `apiVersion`.
-    pub convert: Option<Convert>,
-    /// Distinguishes two infos with other content; equal for equal content.
+    /// Converts objects between versions. If `None`, conversion only changes `apiVersion`.
+    pub convert: Option<Converter>,
+    /// A hash of the definition, used to detect whether two instances differ.
     pub content_hash: u64,
 }
 
-/// How an object of one version becomes another.
+/// A way to convert objects between versions.
 #[derive(Clone)]
-pub enum Convert {
+pub enum Converter {
     Function(ConvertFn),
     Webhook(Arc<Webhook>),
 }
 
-/// Turns an object of version `from` into version `to`, in place.
+/// Converts an object in place from version `from` to version `to`.
 pub type ConvertFn = fn(&mut Object, from: &str, to: &str) -> Result<(), String>;
 
-/// Who converts the objects of a CRD.
+/// A CRD's conversion webhook.
 #[derive(Debug)]
 pub struct Webhook {
     pub url: String,
-    /// The authorities of its certificate, PEM; empty: the machine's.
+    /// The PEM-encoded CAs that verify the webhook's certificate. If empty, the system roots are
+    /// used.
     pub ca_bundle: Vec<u8>,
-    /// The version of ConversionReview that both sides speak; `None`: there is none.
+    /// The first ConversionReview version that both sides support, if any.
     pub review_version: Option<&'static str>,
 }
 
@@ -205,7 +212,7 @@ impl ResourceInfo {
             scale: None,
             columns: Vec::new(),
             selectable: Vec::new(),
-            openapi: Source::None,
+            openapi: SchemaSource::None,
         };
         Self {
             gr,
@@ -241,17 +248,17 @@ impl ResourceInfo {
         self.versions.iter().filter_map(|version| version.schema.as_deref())
     }
 
-    /// Whether the schemas of all versions are compiled, so that using them takes no time.
+    /// Returns whether the schemas of all versions are already compiled.
     pub fn is_compiled(&self) -> bool {
         self.schemas().all(Structural::is_compiled)
     }
 
-    /// Compiles the schemas that are not compiled. Returns what is wrong with the first one that
-    /// cannot be; no object is valid then.
+    /// Compiles all remaining schemas and returns the first error. A schema that fails to compile
+    /// rejects every object.
     pub fn ensure_compiled(&self) -> Result<(), String> {
-        let outcomes = self.schemas().map(|schema| schema.ensure_compiled());
-        // All of them, whatever comes of the first.
-        let failed: Vec<_> = outcomes.filter_map(Result::err).collect();
+        let results = self.schemas().map(|schema| schema.ensure_compiled());
+        // Collect the results so that every schema is compiled even if an earlier one fails.
+        let failed: Vec<_> = results.filter_map(Result::err).collect();
         failed.first().map_or(Ok(()), |error| Err(error.to_string()))
     }
 
@@ -274,11 +281,11 @@ impl ResourceInfo {
 
 /// Where a kind's OpenAPI schema comes from.
 #[derive(Clone)]
-pub enum Source {
-    /// A built-in: the schema's component name; the table is in fp-builtin.
+pub enum SchemaSource {
+    /// The component name of a built-in kind. The schemas are in `fp-builtin`.
     Builtin(&'static str),
-    /// A CRD: its `openAPIV3Schema` as written.
+    /// The unmodified `openAPIV3Schema` of a CRD.
     Crd(Arc<Value>),
-    /// Nothing is published.
+    /// No schema is published.
     None,
 }

@@ -1,92 +1,99 @@
-//! The structural schema: what a CRD version's `openAPIV3Schema` says, compiled once into a compact
-//! tree and shared by content.
+//! Structural schemas. Each `openAPIV3Schema` is compiled once into a compact tree, which is shared
+//! by all CRD versions with the same schema.
 //!
-//! Invariants: a tree is at most [`MAX_DEPTH`] deep and holds at most [`MAX_NODES`] nodes, so that
-//! every recursion over it is bounded; a rule of the schema is enforced, never skipped.
+//! Invariants:
+//!
+//! - A tree has at most [`MAX_DEPTH`] levels and [`MAX_NODES`] nodes, which bounds recursion.
+//! - Validation rules are always enforced, never silently skipped.
 
 pub(crate) mod cel;
 mod compile;
 pub(crate) mod defaults;
 pub(crate) mod embedded;
 pub(crate) mod node;
+mod patch_schema;
 pub(crate) mod prune;
-mod shape;
 pub(crate) mod types;
 pub(crate) mod validate;
 mod value;
 
 use std::sync::{Arc, LazyLock, OnceLock};
 
-use fp_cel::program::Effort;
+use fp_cel::program::CompileBudget;
 use fp_go::Budget;
 use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value};
 
 use self::cel::rules;
 pub use self::compile::Error;
-pub(crate) use self::compile::{UNSUPPORTED, each_child, is_set, size};
+pub(crate) use self::compile::{UNSUPPORTED, check_size, for_each_child, is_set};
 use self::node::Node;
 pub use self::node::{MAX_DEPTH, MAX_NODES};
-use self::validate::correlate::Before;
+use self::validate::correlate::OldValue;
 use self::validate::lists;
 pub(crate) use self::validate::validate_at as value_errors;
 use crate::canceled;
 
-/// A schema. At the root, `apiVersion`, `kind` and `metadata` are always known.
+/// A structural schema. The root always allows `apiVersion`, `kind` and `metadata`.
 #[derive(Debug)]
 pub struct Structural {
-    /// What it is compiled from when it is first used.
+    /// The JSON schema, which is compiled on first use.
     source: Arc<Value>,
-    compiled: OnceLock<Result<Compiled, Error>>,
-    /// Made when the first object is written.
+    compiled: OnceLock<Result<CompiledSchema, Error>>,
+    /// The merge schema, built on the first write.
     pub(crate) merge: OnceLock<Arc<crate::merge::Schema>>,
 }
 
 #[derive(Debug)]
-struct Compiled {
+struct CompiledSchema {
     root: Node,
-    /// Some node has a rule.
+    /// Whether any node has a CEL rule.
     has_rules: bool,
 }
 
-impl Compiled {
-    /// Keeps everything as it is.
+impl CompiledSchema {
+    /// Returns a schema that preserves all fields.
     fn preserving() -> Self {
         Self { root: Node { preserve_unknown: true, ..Node::default() }, has_rules: false }
     }
 }
 
-/// What stands in for a schema that does not compile.
-static PRESERVING: LazyLock<Compiled> = LazyLock::new(Compiled::preserving);
+/// The fallback for schemas that fail to compile.
+static PRESERVING: LazyLock<CompiledSchema> = LazyLock::new(CompiledSchema::preserving);
 
 impl Structural {
-    /// Compiles an `openAPIV3Schema` as it is written. A rule that does not compile may stand in a
-    /// CRD that another server has stored: its objects are read, and none is valid.
+    /// Compiles an `openAPIV3Schema` without pruning its defaults.
+    ///
+    /// A CEL rule that fails to compile is not an error here, because another server may have
+    /// stored the CRD. Its objects remain readable but fail validation.
     pub fn compile(schema: &Value) -> Result<Self, Error> {
-        Self::compile_within(schema, &Effort::default())
+        Self::compile_with_budget(schema, &CompileBudget::default())
     }
 
-    /// The same with an effort that other schemas share.
-    pub fn compile_within(schema: &Value, effort: &Effort) -> Result<Self, Error> {
+    /// Like [`Self::compile`], but with a compilation budget shared with other schemas.
+    pub fn compile_with_budget(schema: &Value, effort: &CompileBudget) -> Result<Self, Error> {
         let root = compile::compile(schema, effort)?;
-        let compiled = Compiled { has_rules: root.has_rules, root };
-        Ok(Self { compiled: Ok(compiled).into(), ..Self::serving(Arc::default()) })
+        let compiled = CompiledSchema { has_rules: root.has_rules, root };
+        Ok(Self { compiled: Ok(compiled).into(), ..Self::for_serving(Arc::default()) })
     }
 
-    /// The schema as it serves objects: its defaults hold nothing that would be pruned. It is
-    /// compiled when it is first used, which takes long for a few schemas: see
-    /// [`Structural::is_compiled`]. One that does not compile keeps objects as they are, and none
-    /// is valid.
-    pub fn serving(schema: Arc<Value>) -> Self {
+    /// Creates a schema for serving objects, with pruned defaults.
+    ///
+    /// It is compiled on first use, which can be slow (see [`Structural::is_compiled`]). If
+    /// compilation fails, objects are left unmodified and always fail validation.
+    pub fn for_serving(schema: Arc<Value>) -> Self {
         Self { source: schema, compiled: OnceLock::new(), merge: OnceLock::new() }
     }
 
-    /// The schema of a version without one: everything is kept as it is.
+    /// Returns a schema that preserves all fields, for versions that don't define one.
     pub fn preserving() -> Self {
-        Self { compiled: Ok(Compiled::preserving()).into(), ..Self::serving(Arc::default()) }
+        Self {
+            compiled: Ok(CompiledSchema::preserving()).into(),
+            ..Self::for_serving(Arc::default())
+        }
     }
 
-    /// The `openAPIV3Schema` of one that serves objects.
+    /// Returns the `openAPIV3Schema` that was passed to [`Self::for_serving`].
     pub fn source(&self) -> &Arc<Value> {
         &self.source
     }
@@ -95,45 +102,46 @@ impl Structural {
         self.compiled.get().is_some()
     }
 
-    /// Compiles the schema unless it is compiled.
+    /// Compiles the schema if it has not been compiled yet.
     pub fn ensure_compiled(&self) -> Result<(), &Error> {
-        self.outcome().as_ref().map(drop)
+        self.compile_result().as_ref().map(drop)
     }
 
-    fn outcome(&self) -> &Result<Compiled, Error> {
+    fn compile_result(&self) -> &Result<CompiledSchema, Error> {
         self.compiled.get_or_init(|| {
-            let compile = || compile::compile(&self.source, &Effort::default());
-            let mut root = canceled::never(compile)?;
+            let compile = || compile::compile(&self.source, &CompileBudget::default());
+            let mut root = canceled::suppress(compile)?;
             defaults::prune(&mut root, None);
-            Ok(Compiled { has_rules: root.has_rules, root })
+            Ok(CompiledSchema { has_rules: root.has_rules, root })
         })
     }
 
-    fn compiled(&self) -> &Compiled {
-        self.outcome().as_ref().unwrap_or(&PRESERVING)
+    fn compiled(&self) -> &CompiledSchema {
+        self.compile_result().as_ref().unwrap_or(&PRESERVING)
     }
 
-    /// How its lists merge under a strategic merge patch.
-    pub fn shape(&self) -> fp_object::patch::Shape {
-        shape::shape(self.root())
+    /// Returns the list merge rules for strategic merge patches.
+    pub fn patch_schema(&self) -> fp_object::patch::PatchSchema {
+        patch_schema::build(self.root())
     }
 
     pub(crate) fn root(&self) -> &Node {
         &self.compiled().root
     }
 
-    /// Whether some part has a rule.
+    /// Returns whether any node has a CEL rule.
     pub fn has_rules(&self) -> bool {
         self.compiled().has_rules
     }
 
-    /// What follows the decoding of a body: checks and prunes `metadata` of the root and of
-    /// embedded resources, removes fields that the schema does not know and nulls that it does not
-    /// allow. Returns the dotted paths of the unknown fields, sorted in each group, when `report`
-    /// is set.
+    /// Normalizes a freshly parsed object. Checks and prunes the `metadata` of the root and of
+    /// embedded resources, and removes unknown fields and disallowed nulls.
     ///
-    /// An error is Go's message about malformed metadata, which Kubernetes answers with 400; with
-    /// `drop_invalid` such fields are removed instead, as for stored objects.
+    /// If `report` is set, returns the dotted paths of the unknown fields in three sorted groups:
+    /// root metadata, regular fields and embedded metadata.
+    ///
+    /// Malformed metadata fails with Go's message, which Kubernetes returns with status 400. If
+    /// `drop_invalid` is set, as it is for stored objects, malformed fields are removed instead.
     pub fn decode(
         &self,
         object: &mut Object,
@@ -142,102 +150,104 @@ impl Structural {
     ) -> Result<Vec<String>, String> {
         let mut unknown = embedded::coerce_root(object, report, drop_invalid)?;
         unknown.extend(self.prune(object, report));
-        prune::nulls(object, self.root());
-        let within = embedded::coerce(object, self.root(), report, drop_invalid);
-        unknown.extend(within.map_err(|e| e.to_string())?);
+        prune::remove_nulls(object, self.root());
+        let embedded_unknown = embedded::coerce(object, self.root(), report, drop_invalid);
+        unknown.extend(embedded_unknown.map_err(|e| e.to_string())?);
         Ok(unknown)
     }
 
-    /// Removes what the schema does not know. Returns the dotted paths that were removed when
-    /// `report` is set.
+    /// Removes unknown fields. Returns their dotted paths if `report` is set.
     pub fn prune(&self, object: &mut Object, report: bool) -> Vec<String> {
         prune::prune(object, self.root(), report)
     }
 
-    /// Whether an object without this member gets one.
-    pub fn defaults_member(&self, name: &str) -> bool {
+    /// Returns whether the top-level member `name` has a default.
+    pub fn has_default_for(&self, name: &str) -> bool {
         self.root().property(name).is_some_and(|node| node.default.is_some())
     }
 
     /// Removes nulls that are neither allowed nor defaulted, then fills in defaults. Fails if they
     /// take too much memory.
-    pub fn default(&self, object: &mut Object) -> Result<(), String> {
-        prune::nulls(object, self.root());
-        prune::default(object, self.root())
+    pub fn apply_defaults(&self, object: &mut Object) -> Result<(), String> {
+        prune::remove_nulls(object, self.root());
+        prune::apply_defaults(object, self.root())
     }
 
-    /// Fills in defaults and leaves nulls alone, as an apply does.
-    pub fn fill(&self, object: &mut Object) -> Result<(), String> {
-        prune::default(object, self.root())
+    /// Applies defaults without first pruning nulls, as server-side apply requires.
+    pub fn apply_defaults_keeping_nulls(&self, object: &mut Object) -> Result<(), String> {
+        prune::apply_defaults(object, self.root())
     }
 
-    /// Checks the object with Kubernetes' messages. `old` is given on update: for transition rules,
-    /// and because what is not changed may stay wrong. `kept` gets the rules that are broken there,
-    /// of which Kubernetes warns.
+    /// Validates an object, with the same messages as Kubernetes.
+    ///
+    /// On update, `old` is used for transition rules and for ratcheting, which allows unchanged
+    /// values to remain invalid. CEL rule violations that ratcheting allows are appended to
+    /// `warnings`.
     pub fn validate(
         &self,
         object: &Object,
         old: Option<&Object>,
-        kept: &mut Vec<FieldError>,
+        warnings: &mut Vec<FieldError>,
     ) -> Vec<FieldError> {
-        if let Err(error) = self.outcome() {
-            return vec![error.broken()];
+        if let Err(error) = self.compile_result() {
+            return vec![error.to_validation_error()];
         }
-        let (values, rules) = (Budget::default(), Budget::default());
-        let mut errors = validate::validate(object, old, self.root(), &values);
+        let (value_budget, rule_budget) = (Budget::default(), Budget::default());
+        let mut errors = validate::validate(object, old, self.root(), &value_budget);
         embedded::validate(object, self.root(), &Path::Root, &mut errors);
         self.validate_lists(object, old, &mut errors);
         if self.has_rules() {
-            rules::validate(object, old, self.root(), &rules, &mut errors, kept);
+            rules::validate(object, old, self.root(), &rule_budget, &mut errors, warnings);
         }
-        let is_spent = values.is_spent() || rules.is_spent();
-        if is_spent && old.is_some_and(|old| differs_in_metadata_alone(object, old)) {
-            // Finalizers can be removed, however costly the schema has become.
+        let is_exhausted = value_budget.is_exhausted() || rule_budget.is_exhausted();
+        if is_exhausted && old.is_some_and(|old| only_metadata_differs(object, old)) {
+            // Allow finalizers to be removed no matter how expensive the schema has become.
             errors.clear();
         }
         errors
     }
 
-    /// Checks only `status` by its part of the schema, as an update of the subresource does.
+    /// Validates an update to the status subresource. Value validations only cover `status`.
     pub fn validate_status(
         &self,
         object: &Object,
         old: Option<&Object>,
-        kept: &mut Vec<FieldError>,
+        warnings: &mut Vec<FieldError>,
     ) -> Vec<FieldError> {
-        if let Err(error) = self.outcome() {
-            return vec![error.broken()];
+        if let Err(error) = self.compile_result() {
+            return vec![error.to_validation_error()];
         }
         let budget = Budget::default();
         let mut errors = Vec::new();
         if let Some(status) = object.get("status")
             && let Some(node) = self.root().property("status")
         {
-            let before = old.and_then(|old| Before::root(old, self.root()).member("status"));
-            errors = validate::validate_at("status", status, before, node, &budget);
+            let old_value = old.and_then(|old| OldValue::root(old, self.root()).member("status"));
+            errors = validate::validate_at("status", status, old_value, node, &budget);
         }
         self.validate_lists(object, old, &mut errors);
         if self.has_rules() {
-            rules::validate(object, old, self.root(), &budget, &mut errors, kept);
+            rules::validate(object, old, self.root(), &budget, &mut errors, warnings);
         }
         errors
     }
 
-    /// An object whose lists were wrong before may keep them, and may make others wrong.
+    /// Checks set and map lists for duplicates. If the old object already had such an error, none
+    /// are reported.
     fn validate_lists(&self, object: &Object, old: Option<&Object>, errors: &mut Vec<FieldError>) {
         let check = |object: &Object| {
-            let mut found = Vec::new();
-            lists::validate_object(object, self.root(), &Path::Root, &mut found);
-            found
+            let mut list_errors = Vec::new();
+            lists::validate_object(object, self.root(), &Path::Root, &mut list_errors);
+            list_errors
         };
-        let found = check(object);
-        if !found.is_empty() && old.is_none_or(|old| check(old).is_empty()) {
-            errors.extend(found);
+        let list_errors = check(object);
+        if !list_errors.is_empty() && old.is_none_or(|old| check(old).is_empty()) {
+            errors.extend(list_errors);
         }
     }
 }
 
-fn differs_in_metadata_alone(new: &Object, old: &Object) -> bool {
+fn only_metadata_differs(new: &Object, old: &Object) -> bool {
     new.len() == old.len() && new.iter().all(|(k, v)| k == "metadata" || old.get(k) == Some(v))
 }
 

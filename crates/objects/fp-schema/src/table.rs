@@ -1,4 +1,4 @@
-//! Objects as a `Table` (`meta.k8s.io/v1`): what `kubectl get` prints
+//! Converts objects to the `meta.k8s.io/v1` `Table` that `kubectl get` prints
 //! (`registry/customresource/tableconvertor/tableconvertor.go`).
 
 use fp_go::{Budget, time};
@@ -8,13 +8,13 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use crate::openapi::docs;
-use crate::resource::Cell;
+use crate::resource::CellSource;
 use crate::{Column, VersionInfo};
 
-/// A moment, for the age of things.
+/// The current time, used to compute ages.
 pub type Now = ::time::OffsetDateTime;
 
-/// What a row carries beside its cells (`includeObject`).
+/// How much of the object each row includes (`includeObject`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Include {
     None,
@@ -23,76 +23,77 @@ pub enum Include {
     Object,
 }
 
-/// How a table is written.
+/// Table output options.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     pub include: Include,
-    /// Names the columns: not in a watch after its first table.
+    /// Whether to include the column definitions. A watch only sends them with its first table.
     pub columns: bool,
-    /// `meta.k8s.io/v1` or its beta.
+    /// `meta.k8s.io/v1` or `meta.k8s.io/v1beta1`.
     pub api_version: &'static str,
 }
 
-/// A version's columns with their paths compiled, for all rows of an answer.
+/// Renders table rows for one version. Column paths are compiled once per response.
 pub struct Printer<'a> {
     columns: &'a [Column],
-    /// Beside `columns`; `None` for a built-in's function, or a path that does not compile.
+    /// The compiled path for each column. `None` for function columns and invalid paths.
     paths: Vec<Option<CellPath>>,
-    /// Custom resources have a first column, `Name`, that their CRD does not list.
-    named: bool,
+    /// Whether to prepend the implicit `Name` column of custom resources.
+    has_name_column: bool,
 }
 
 impl<'a> Printer<'a> {
     pub fn new(version: &'a VersionInfo) -> Self {
         let path = |column: &Column| match &column.cell {
-            Cell::JsonPath(text) => CellPath::compile(text),
-            Cell::Fn(_) => None,
+            CellSource::JsonPath(text) => CellPath::compile(text),
+            CellSource::Fn(_) => None,
         };
         Self {
             columns: &version.columns,
             paths: version.columns.iter().map(path).collect(),
-            named: version.schema.is_some(),
+            has_name_column: version.schema.is_some(),
         }
     }
 
-    /// `columnDefinitions`.
+    /// Returns the table's `columnDefinitions`.
     pub fn definitions(&self) -> Value {
-        let name =
-            self.named.then(|| definition("Name", "string", "name", docs::metadata("name"), 0));
-        let own = self
+        let name = self
+            .has_name_column
+            .then(|| definition("Name", "string", "name", docs::metadata("name"), 0));
+        let declared = self
             .columns
             .iter()
             .map(|c| definition(&c.name, &c.kind, &c.format, &c.description, c.priority));
-        name.into_iter().chain(own).collect()
+        name.into_iter().chain(declared).collect()
     }
 
-    /// The cells of one row.
+    /// Returns the cells of one row.
     pub fn cells(&self, object: &Object, now: Now) -> Value {
-        let name = self.named.then(|| Value::from(object.name()));
-        let (mut bytes_left, budget) = (ROW_BYTES_MAX, Budget::of(ROW_STEPS_MAX));
-        let own = self.columns.iter().zip(&self.paths).map(|(column, path)| {
-            let mut made = match (&column.cell, path) {
-                (Cell::Fn(cell), _) => cell(object),
+        let name = self.has_name_column.then(|| Value::from(object.name()));
+        let (mut bytes_left, budget) = (ROW_BYTES_MAX, Budget::with_steps(ROW_STEPS_MAX));
+        let declared = self.columns.iter().zip(&self.paths).map(|(column, path)| {
+            let mut rendered = match (&column.cell, path) {
+                (CellSource::Fn(cell), _) => cell(object),
                 (_, Some(path)) => {
                     path.first(object, &budget, |value| cell(&column.kind, value, now))
                 }
                 (_, None) => Value::Null,
             };
-            if let Value::String(text) = &mut made {
+            if let Value::String(text) = &mut rendered {
                 if text.len() > bytes_left {
                     text.truncate(text.floor_char_boundary(bytes_left));
                     text.shrink_to_fit();
                 }
                 bytes_left -= text.len();
             }
-            made
+            rendered
         });
-        name.into_iter().chain(own).collect()
+        name.into_iter().chain(declared).collect()
     }
 
-    /// One row: cells, and what `options` wants of the object.
+    /// Returns one row, with its cells and the part of the object that `options` selects.
     pub fn row(&self, object: &Object, options: Options, now: Now) -> Value {
-        let shown = match options.include {
+        let included = match options.include {
             Include::None => Value::Null,
             Include::Object => Value::Object(object.clone()),
             Include::Metadata => json!({
@@ -100,10 +101,10 @@ impl<'a> Printer<'a> {
                 "metadata": object.get("metadata").cloned().unwrap_or_else(|| json!({})),
             }),
         };
-        json!({"cells": self.cells(object, now), "object": shown})
+        json!({"cells": self.cells(object, now), "object": included})
     }
 
-    /// A whole table; `metadata` is the list's own.
+    /// Returns a complete table. `metadata` is the list metadata.
     pub fn table<'o>(
         &self,
         objects: impl IntoIterator<Item = &'o Object>,
@@ -120,16 +121,17 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// The most text in a row. Several columns may show the same large field.
+/// The maximum amount of text in a row. Several columns could show the same large field.
 const ROW_BYTES_MAX: usize = 1 << 20;
-/// The most work for the paths of a row, about a millisecond. The cells that are left are empty.
+/// The JSONPath budget for one row, about a millisecond. Cells that exceed it are left empty.
 const ROW_STEPS_MAX: u64 = 100_000;
 
 fn definition(name: &str, kind: &str, format: &str, description: &str, priority: i32) -> Value {
     json!({"name": name, "type": kind, "format": format, "description": description, "priority": priority})
 }
 
-/// A column's path: plain member names first, walked without a copy of the object, then the rest.
+/// A column's path, split into leading member names and the remaining JSONPath. The members can be
+/// looked up without cloning the object.
 struct CellPath {
     members: Vec<String>,
     rest: Option<JsonPath>,
@@ -150,14 +152,14 @@ impl CellPath {
             members.push(after[..len].to_owned());
             rest = &after[len..];
         }
-        // A path must compile as a whole for its column to have cells.
+        // Leave the column empty unless the whole path is valid.
         JsonPath::compile(text).ok()?;
         let rest = if rest.is_empty() { None } else { Some(JsonPath::compile(rest).ok()?) };
         Some(Self { members, rest })
     }
 
-    /// Shows the first value, or null without one.
-    fn first(&self, object: &Object, budget: &Budget, show: impl Fn(&Value) -> Value) -> Value {
+    /// Applies `render` to the first matching value. Returns null if there is none.
+    fn first(&self, object: &Object, budget: &Budget, render: impl Fn(&Value) -> Value) -> Value {
         let members: Vec<&str> = self.members.iter().map(String::as_str).collect();
         let whole;
         let start = if members.is_empty() {
@@ -170,11 +172,11 @@ impl CellPath {
             (Some(value), Some(rest)) => rest.first(value, budget),
             (value, _) => value,
         };
-        found.map_or(Value::Null, show)
+        found.map_or(Value::Null, render)
     }
 }
 
-/// A value as its column's type shows it; null when it is of another type.
+/// Converts a value to a cell of the column's type. Returns null if the types don't match.
 fn cell(kind: &str, value: &Value, now: Now) -> Value {
     match kind {
         "string" => jsonpath::print(value).into(),
@@ -189,7 +191,8 @@ fn cell(kind: &str, value: &Value, now: Now) -> Value {
     }
 }
 
-/// The age of a time in words: `5d`, `<unknown>` without one, `<invalid>` if it is none.
+/// Formats the age of a timestamp, such as `5d`. Returns `<unknown>` if it is empty and `<invalid>`
+/// if it is malformed.
 pub fn age(text: &str, now: Now) -> String {
     if text.is_empty() || text == "null" {
         return "<unknown>".into();
@@ -218,7 +221,7 @@ mod tests {
             "versions": [{"name": "v1", "served": true, "storage": true, "additionalPrinterColumns": columns}],
         }}));
         let info = from_crd(&crd, Segment::CustomResources, Origin::System { name: "x".into() });
-        let info = info.expect("a good CRD");
+        let info = info.expect("a valid CRD");
         let objects: Vec<Object> =
             objects.as_array().expect("a list").iter().cloned().map(object).collect();
         let now = time::parse("2024-01-03T00:00:00Z").expect("a time");
@@ -263,12 +266,12 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_of_it() {
+    fn renders_full_table() {
         let objects = json!([{"kind": "A", "metadata": {"name": "a"}}]);
         let mut whole = table(json!([]), objects.clone(), OPTIONS);
         for (column, field) in ["name", "creationTimestamp"].into_iter().enumerate() {
-            let described = whole["columnDefinitions"][column]["description"].take();
-            assert_eq!(described, docs::metadata(field));
+            let description = whole["columnDefinitions"][column]["description"].take();
+            assert_eq!(description, docs::metadata(field));
         }
         expect![[r#"{"apiVersion":"meta.k8s.io/v1","columnDefinitions":[{"description":null,"format":"name","name":"Name","priority":0,"type":"string"},{"description":null,"format":"","name":"Age","priority":0,"type":"date"}],"kind":"Table","metadata":{"resourceVersion":"7"},"rows":[{"cells":["a",null],"object":{"apiVersion":"meta.k8s.io/v1","kind":"PartialObjectMetadata","metadata":{"name":"a"}}}]}"#]].assert_eq(&whole.to_string());
         let bare = Options { include: Include::None, columns: false, ..OPTIONS };

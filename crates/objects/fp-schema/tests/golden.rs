@@ -1,21 +1,21 @@
-//! Compares the OpenAPI documents with those of a Go kcp, which lie beside the repository in
-//! `../shared/golden`; without them the test says so and passes.
+//! Compares our OpenAPI documents with those recorded from Go kcp. The recordings are outside the
+//! repository, in `../shared/golden`. If they are missing, the tests print a notice and pass.
 
 use std::path::{Path, PathBuf};
 
 use fp_base::{Gr, Gv, Segment};
 use fp_object::{Object, Value};
 use fp_schema::openapi::document;
-use fp_schema::resource::Source;
+use fp_schema::resource::SchemaSource;
 use fp_schema::{Origin, ResourceInfo, Scope, Strategy, VersionInfo, from_crd};
 
-fn folder() -> Option<PathBuf> {
+fn golden_dir() -> Option<PathBuf> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../shared/golden");
     path.is_dir().then_some(path)
 }
 
 fn read(root: &Path, name: &str) -> Value {
-    let text = std::fs::read_to_string(root.join(name)).expect("a golden file is there");
+    let text = std::fs::read_to_string(root.join(name)).expect("the golden file is readable");
     serde_json::from_str(&text).expect("a golden file is JSON")
 }
 
@@ -27,18 +27,19 @@ fn crds(root: &Path, names: &[&str]) -> Vec<ResourceInfo> {
         .iter()
         .filter(|o| o["kind"] == "CustomResourceDefinition")
         .filter_map(Value::as_object);
-    let make = |crd| from_crd(crd, Segment::CustomResources, Origin::System { name: "x".into() });
-    crds.map(|crd| make(crd).expect("a served CRD")).collect()
+    let to_info =
+        |crd| from_crd(crd, Segment::CustomResources, Origin::System { name: "x".into() });
+    crds.map(|crd| to_info(crd).expect("a servable CRD")).collect()
 }
 
-/// Where the two differ, by path; the first few.
-fn differences(path: &str, got: &Value, want: &Value, out: &mut Vec<String>) {
+/// Appends a line to `out` for every path at which `got` and `want` differ.
+fn collect_differences(path: &str, got: &Value, want: &Value, out: &mut Vec<String>) {
     match (got, want) {
         (Value::Object(a), Value::Object(b)) => {
             let keys: std::collections::BTreeSet<&String> = a.keys().chain(b.keys()).collect();
             for key in keys {
                 let null = Value::Null;
-                differences(
+                collect_differences(
                     &format!("{path}/{key}"),
                     a.get(key).unwrap_or(&null),
                     b.get(key).unwrap_or(&null),
@@ -51,7 +52,7 @@ fn differences(path: &str, got: &Value, want: &Value, out: &mut Vec<String>) {
     }
 }
 
-/// The golden files are without them.
+/// Removes descriptions, which the golden files omit.
 fn remove_descriptions(value: &mut Value) {
     match value {
         Value::Object(map) => {
@@ -70,8 +71,8 @@ fn check(gv: &Gv, infos: &[ResourceInfo], want: &Value) {
     let mut got = serde_json::from_slice(&document).expect("a document is JSON");
     remove_descriptions(&mut got);
     let mut out = Vec::new();
-    differences("", &got, want, &mut out);
-    // The golden files name `managedFields` nowhere, so nothing leads to its components.
+    collect_differences("", &got, want, &mut out);
+    // The golden files omit `managedFields`, so its components are never referenced.
     out.retain(|line| !["FieldsV1:", "ManagedFieldsEntry:"].iter().any(|end| line.contains(end)));
     assert!(
         out.is_empty(),
@@ -82,9 +83,9 @@ fn check(gv: &Gv, infos: &[ResourceInfo], want: &Value) {
 }
 
 #[test]
-fn documents_of_crds() {
-    let Some(root) = folder() else {
-        eprintln!("skipped: ../shared/golden is not here");
+fn crd_documents_match_go_kcp() {
+    let Some(root) = golden_dir() else {
+        eprintln!("skipped: ../shared/golden not found");
         return;
     };
     let infos = crds(&root, &["bound-crds", "system-crds"]);
@@ -112,14 +113,14 @@ static PLAIN: Strategy = Strategy {
     reset_fields: |_| &[],
     subresources: &[],
     grace_secs: None,
-    create_not_built: None,
+    create_unimplemented: None,
     virtual_only: false,
 };
 static FINALIZE: Strategy = Strategy { subresources: &["finalize"], ..PLAIN };
 static TOKEN: Strategy = Strategy { subresources: &["token"], ..PLAIN };
 static APPROVAL: Strategy = Strategy { subresources: &["approval"], ..PLAIN };
 
-/// Infos made of a discovery document, as far as paths need them.
+/// Builds resources from a discovery document, with just enough detail to generate their paths.
 fn builtins(list: &[Value], group: &str, package: &str) -> Vec<ResourceInfo> {
     let has = |name: String| list.iter().any(|r| r["name"] == name.as_str());
     let resource = |r: &Object| {
@@ -149,7 +150,7 @@ fn builtins(list: &[Value], group: &str, package: &str) -> Vec<ResourceInfo> {
                 scale: None,
                 columns: Vec::new(),
                 selectable: Vec::new(),
-                openapi: Source::Builtin(format!("io.k8s.api.{package}.v1.{kind}").leak()),
+                openapi: SchemaSource::Builtin(format!("io.k8s.api.{package}.v1.{kind}").leak()),
             }],
             storage: 0,
             strategy: Some(sub.map_or(&PLAIN, |(_, strategy)| strategy)),
@@ -165,9 +166,9 @@ fn builtins(list: &[Value], group: &str, package: &str) -> Vec<ResourceInfo> {
 }
 
 #[test]
-fn documents_of_builtins() {
-    let Some(root) = folder() else {
-        eprintln!("skipped: ../shared/golden is not here");
+fn builtin_documents_match_go_kcp() {
+    let Some(root) = golden_dir() else {
+        eprintln!("skipped: ../shared/golden not found");
         return;
     };
     let discovery = read(&root, "discovery-root.json");

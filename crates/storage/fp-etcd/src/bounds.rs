@@ -1,37 +1,38 @@
-//! What etcd's `key` and `range_end` mean, as bounds of the keys that a store can hold.
+//! Converts etcd's `key` and `range_end` into bounds on store keys.
 //!
-//! etcd's keys are any bytes, a store's are UTF-8 without NUL. A bound that is no such string is
-//! moved to the next one: between the two no key can lie.
+//! etcd keys are arbitrary bytes, while store keys are UTF-8 without NUL. A bound that is not valid
+//! UTF-8 is rounded up to the next valid string. This is safe because no store key can sort between
+//! the two.
 
 use bytes::Bytes;
 use fp_store::{Key, check_key, prefix_end};
 
 use crate::compact_key;
-use crate::status::{EMPTY_KEY, Status};
+use crate::status::{EMPTY_KEY, GrpcStatus};
 
-/// The keys that a request means.
+/// The set of keys that a request selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Bounds {
-    /// One key; `None` when no store could hold it.
+    /// A single key, or `None` if it is not a valid store key.
     Key(Option<Key>),
-    /// From the first on and before the second (`None`: to the last).
+    /// A half-open range. An end of `None` is unbounded.
     Range(String, Option<String>),
 }
 
 impl Bounds {
-    pub fn new(key: &Bytes, range_end: &Bytes) -> Result<Self, Status> {
+    pub fn new(key: &Bytes, range_end: &Bytes) -> Result<Self, GrpcStatus> {
         if key.is_empty() {
             return Err(EMPTY_KEY);
         }
         if range_end.is_empty() {
             let text = std::str::from_utf8(key).ok().filter(|text| check_key(text).is_ok());
-            return Ok(Self::Key(text.map(|text| compact_key::stored(text.into()))));
+            return Ok(Self::Key(text.map(|text| compact_key::to_stored(text.into()))));
         }
-        // Clients write "every key" as the range from NUL on.
+        // Clients select all keys with a range that starts at NUL.
         let from = if **key == [0] { String::new() } else { at_or_after(key).unwrap_or_default() };
-        let nothing = at_or_after(key).is_none();
+        let is_past_last_key = at_or_after(key).is_none();
         let end = match &**range_end {
-            _ if nothing => Some(String::new()),
+            _ if is_past_last_key => Some(String::new()),
             [0] => None,
             end => at_or_after(end),
         };
@@ -47,7 +48,7 @@ impl Bounds {
         }
     }
 
-    /// A prefix that all these keys have.
+    /// Returns a prefix shared by all keys within the bounds.
     pub fn prefix(&self) -> &str {
         match self {
             Self::Key(key) => key.as_deref().unwrap_or_default(),
@@ -55,7 +56,7 @@ impl Bounds {
         }
     }
 
-    /// No key can be meant.
+    /// Returns whether the bounds cannot match any key.
     pub fn is_empty(&self) -> bool {
         match self {
             Self::Key(key) => key.is_none(),
@@ -64,29 +65,31 @@ impl Bounds {
     }
 }
 
-/// The longest beginning of `from` that every string from `from` on and before `end` has, if it
-/// can be a store's prefix.
+/// Returns the longest valid store prefix shared by all strings in `[from, end)`.
 fn common_prefix<'a>(from: &'a str, end: Option<&str>) -> &'a str {
     let Some(end) = end else { return "" };
     let usable = from.find('\0').unwrap_or(from.len());
     let mut cuts = from[..usable].char_indices().map(|(i, c)| i + c.len_utf8()).rev();
-    let all = |n: &usize| prefix_end(&from[..*n]).is_some_and(|after| end <= after.as_str());
-    cuts.find(all).map_or("", |n| &from[..n])
+    let covers_range =
+        |n: &usize| prefix_end(&from[..*n]).is_some_and(|after| end <= after.as_str());
+    cuts.find(covers_range).map_or("", |n| &from[..n])
 }
 
-/// The first string that is not below `bytes`; `None` when there is none.
+/// Returns the smallest string that sorts at or after `bytes`, if there is one.
 fn at_or_after(bytes: &[u8]) -> Option<String> {
     let error = match std::str::from_utf8(bytes) {
         Ok(text) => return Some(text.to_owned()),
         Err(error) => error,
     };
     let (good, rest) = bytes.split_at(error.valid_up_to());
-    let mut text = String::from_utf8(good.to_vec()).expect("valid up to there");
-    // Characters sort as their encodings do, so the first that is not below `rest` is searched.
+    let mut text =
+        String::from_utf8(good.to_vec()).expect("the bytes before `valid_up_to` are UTF-8");
+    // Characters sort like their UTF-8 encodings, so binary-search for the first one at or after
+    // `rest`.
     let (mut low, mut high) = (0, u32::from(char::MAX) + 1);
     while low < high {
         let middle = low + (high - low) / 2;
-        // Surrogates stand for the character after them.
+        // Map surrogates to the next valid character.
         let c = char::from_u32(middle).unwrap_or('\u{e000}');
         if c.encode_utf8(&mut [0; 4]).as_bytes() < rest {
             low = middle + 1;
@@ -101,17 +104,18 @@ fn at_or_after(bytes: &[u8]) -> Option<String> {
     Some(text)
 }
 
-/// A key that may be written.
-pub fn writable(key: &Bytes) -> Result<Key, Status> {
+/// Validates the key of a write and converts it to a store key.
+pub fn parse_write_key(key: &Bytes) -> Result<Key, GrpcStatus> {
     if key.is_empty() {
         return Err(EMPTY_KEY);
     }
     let text = std::str::from_utf8(key).ok().filter(|text| check_key(text).is_ok());
-    let begins_well = |text: &&str| text.starts_with(|c: char| c == '/' || c.is_alphabetic());
-    match text.filter(begins_well) {
-        Some(text) => Ok(compact_key::stored(text.into())),
-        None => Err(Status::invalid(
-            "etcdserver: a key is UTF-8 without NUL, begins with / or a letter, and has at most 2048 bytes",
+    let has_valid_start = |text: &&str| text.starts_with(|c: char| c == '/' || c.is_alphabetic());
+    match text.filter(has_valid_start) {
+        Some(text) => Ok(compact_key::to_stored(text.into())),
+        None => Err(GrpcStatus::invalid(
+            "etcdserver: a key must be UTF-8 without NUL, start with / or a letter, and be at \
+             most 2048 bytes long",
         )),
     }
 }
@@ -123,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn meanings() {
+    fn converts_etcd_ranges() {
         let cases: &[(&[u8], &[u8])] = &[
             (b"/a", b""),
             (b"\xff", b""),
@@ -141,7 +145,7 @@ mod tests {
         let mut out = String::new();
         for (key, end) in cases {
             let bounds = Bounds::new(&Bytes::from_static(key), &Bytes::from_static(end));
-            let bounds = bounds.expect("a key is given");
+            let bounds = bounds.expect("the key is not empty");
             let empty = if bounds.is_empty() { " empty" } else { "" };
             out.push_str(&format!("{bounds:?} {:?}{empty}\n", bounds.prefix()));
         }
@@ -163,13 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn keys() {
+    fn validates_write_keys() {
         for good in ["/a", "a", "\u{e9}t\u{e9}"] {
-            assert_eq!(writable(&Bytes::from(good)).as_deref(), Ok(good));
+            assert_eq!(parse_write_key(&Bytes::from(good)).as_deref(), Ok(good));
         }
         for bad in [&b"1"[..], b"-a", b"/a\0", b"/\xff", b" "] {
-            writable(&Bytes::from_static(bad)).expect_err("it is no key");
+            parse_write_key(&Bytes::from_static(bad)).expect_err("the key is invalid");
         }
-        assert_eq!(writable(&Bytes::new()), Err(EMPTY_KEY));
+        assert_eq!(parse_write_key(&Bytes::new()), Err(EMPTY_KEY));
     }
 }

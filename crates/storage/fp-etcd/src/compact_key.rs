@@ -1,37 +1,39 @@
-//! The key `compact_rev_key`, which Kubernetes' API servers use and kine keeps for itself.
+//! Special handling of `compact_rev_key`, which Kubernetes API servers write but kine reserves for
+//! its own use.
 //!
-//! As kine does (`pkg/server/compact.go`), theirs is stored as `compact_rev_key_apiserver`, with
-//! its version before its value: they compare the version, and the tables count none.
+//! Like kine (`pkg/server/compact.go`), we store the API servers' key as
+//! `compact_rev_key_apiserver` and prefix its value with its version. API servers compare that
+//! version, and the kine table does not track versions.
 
 use bytes::Bytes;
-use fp_store::{Key, LeaseId, Life, Row};
+use fp_store::{Key, LeaseId, Lifetime, Row};
 
 use crate::proto::KeyValue;
 
-const SEEN: &str = "compact_rev_key";
-const STORED: &str = "compact_rev_key_apiserver";
+const CLIENT_KEY: &str = "compact_rev_key";
+const STORED_KEY: &str = "compact_rev_key_apiserver";
 
-/// The key as it is stored.
-pub fn stored(key: Key) -> Key {
-    if &*key == SEEN { STORED.into() } else { key }
+/// Converts a client's key to the stored key.
+pub fn to_stored(key: Key) -> Key {
+    if &*key == CLIENT_KEY { STORED_KEY.into() } else { key }
 }
 
-/// A stored key as clients see it.
-pub fn seen(stored: &str) -> Bytes {
-    Bytes::copy_from_slice(if is_it(stored) { SEEN } else { stored }.as_bytes())
+/// Converts a stored key to the key that clients see.
+pub fn to_client(stored: &str) -> Bytes {
+    Bytes::copy_from_slice(if is_compact_key(stored) { CLIENT_KEY } else { stored }.as_bytes())
 }
 
-pub fn is_it(key: &str) -> bool {
-    key == STORED
+pub fn is_compact_key(key: &str) -> bool {
+    key == STORED_KEY
 }
 
-/// The value that is stored for the next version.
+/// Encodes `value` for storage, with the version that follows `previous`.
 pub fn encode(previous: Option<&Row>, value: &[u8]) -> Bytes {
     let version = previous.map_or(0, |row| decode(&row.value).0);
     [format!("{}|", version + 1).as_bytes(), value].concat().into()
 }
 
-/// Version and value. Older versions of kine stored the version alone.
+/// Decodes a stored value into version and value. Older kine releases stored only the version.
 pub fn decode(stored: &Bytes) -> (i64, Bytes) {
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse().ok();
     match stored.iter().position(|b| *b == b'|') {
@@ -40,29 +42,30 @@ pub fn decode(stored: &Bytes) -> (i64, Bytes) {
     }
 }
 
-/// How many writes a key has had since it was created, as far as that is known: 1 is exact, 2
-/// means two or more.
+/// Returns the number of writes to a key since its creation. Ordinary keys have no counter, so for
+/// them 2 means two or more.
 pub fn version(row: &Row) -> i64 {
-    match is_it(&row.key) {
+    match is_compact_key(&row.key) {
         true => decode(&row.value).0,
         false if row.revision == row.created => 1,
         false => 2,
     }
 }
 
-/// A key with a time of its own has a lease of its own, whose id is that time, as kine has it.
-pub fn lease_id(life: Life) -> LeaseId {
-    match life {
-        Life::Lease(id) => id,
-        Life::Forever | Life::Secs(_) => life.ttl_secs().into(),
+/// Returns the lease id to report for a key. As in kine, a key with a TTL reports that TTL as its
+/// lease id.
+pub fn lease_id(lifetime: Lifetime) -> LeaseId {
+    match lifetime {
+        Lifetime::Lease(id) => id,
+        Lifetime::Forever | Lifetime::Secs(_) => lifetime.ttl_secs().into(),
     }
 }
 
-/// A row as clients see it.
+/// Converts a row to an etcd `KeyValue`.
 pub fn key_value(row: Row) -> KeyValue {
     let version = version(&row);
-    let key = seen(&row.key);
-    let value = match is_it(&row.key) {
+    let key = to_client(&row.key);
+    let value = match is_compact_key(&row.key) {
         true => decode(&row.value).1,
         false => row.value,
     };
@@ -72,6 +75,6 @@ pub fn key_value(row: Row) -> KeyValue {
         mod_revision: row.revision.0,
         version,
         value,
-        lease: lease_id(row.life),
+        lease: lease_id(row.lifetime),
     }
 }

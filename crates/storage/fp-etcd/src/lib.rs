@@ -1,9 +1,12 @@
-//! etcd v3's gRPC API over any store: what a client of etcd, kine or a Kubernetes API server asks.
+//! Serves the etcd v3 gRPC API on top of any store, for etcd and kine clients such as a Kubernetes
+//! API server. `docs/guide/store.md` lists the supported calls.
 //!
-//! Invariants: an answer is etcd's or an error that says what is not served, never a success that
-//! did not happen; every header has the revision the answer belongs to. What is served is the
-//! table of `docs/guide/store.md`.
-//! Deliberately absent: SQL, what a key means, sockets (the caller serves [`Endpoint::handle`]).
+//! Invariants:
+//! - A call either behaves as in etcd or fails with an error that names the unsupported feature. It
+//!   never reports success for work that was not done.
+//! - Every response header carries the revision of that response.
+//!
+//! Out of scope: SQL, the meaning of keys, and sockets (the caller serves [`Endpoint::handle`]).
 
 use std::future::Future;
 use std::sync::Arc;
@@ -21,15 +24,15 @@ use crate::grpc::Messages;
 use crate::member::{Stopped, header};
 use crate::metrics::Metrics;
 use crate::proto::{
-    Answer, CompactionRequest, DeleteRangeRequest, HashKvRequest, HealthCheckRequest,
-    HealthCheckResponse, PutRequest, RangeRequest, Request as Op, RequestOp, ResponseHeader,
-    TxnRequest, TxnResponse,
+    CompactionRequest, DeleteRangeRequest, HashKvRequest, HealthCheckRequest, HealthCheckResponse,
+    OpResponse, PutRequest, RangeRequest, Request as Op, RequestOp, ResponseHeader, TxnRequest,
+    TxnResponse,
 };
-use crate::view::View;
+use crate::view::TxnView;
 
 pub use grpc::{Body, frame, take_message};
 pub use member::CLUSTER_ID;
-pub use status::{Code, Status};
+pub use status::{Code, GrpcStatus};
 
 mod bounds;
 mod compact_key;
@@ -44,22 +47,24 @@ mod status;
 mod txn;
 mod view;
 mod watch;
-/// How long a method that is not served waits for what it is asked.
-const FIRST_MESSAGE_PATIENCE: Duration = Duration::from_secs(1);
-/// How often a read of the newest state that compaction overtakes starts over.
+/// How long to wait for the request message before rejecting an unsupported method.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of attempts to read the newest state when compaction removes the revision
+/// being read.
 const READ_TRIES_MAX: usize = 3;
 
 pub struct Config {
     pub store: Arc<dyn Store>,
     /// The version of etcd that `Status` reports.
     pub version: String,
-    /// The most bytes of a write's request. No message of any kind is longer than 2 MiB.
+    /// The maximum size of a write request. Independently of this, all messages are limited to 2
+    /// MiB.
     pub request_bytes_max: usize,
-    /// How often a quiet watch that asked for it hears of its progress.
+    /// The interval between progress notifications on idle watches that requested them.
     pub progress_interval: Duration,
     /// How clients reach the server: `http`, `https` or `unix`.
     pub scheme: &'static str,
-    /// A client must show a certificate that the client CA vouches for.
+    /// Whether clients must present a certificate signed by the client CA.
     pub needs_client_cert: bool,
 }
 
@@ -74,38 +79,40 @@ impl Endpoint {
         Arc::new(Self { config, metrics: Metrics::default(), stop: channel::Sender::new(false) })
     }
 
-    /// Ends every stream, so that connections can drain.
+    /// Closes all streams so that connections can drain.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Answers a request: gRPC, or one of `/health`, `/version` and `/metrics`.
+    /// Handles a gRPC call or an HTTP request for `/health`, `/version` or `/metrics`.
     pub async fn handle(
         self: Arc<Self>,
         request: Request<Incoming>,
         peer: Arc<Peer>,
     ) -> Response<Body> {
-        let kind = request.headers().get(http_header::CONTENT_TYPE);
+        let content_type = request.headers().get(http_header::CONTENT_TYPE);
         let is_grpc = request.method() == Method::POST
-            && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+            && content_type.is_some_and(|content_type| {
+                content_type.as_bytes().starts_with(b"application/grpc")
+            });
         let trusted = !self.config.needs_client_cert || matches!(peer.cert.trusted(), Ok(Some(_)));
         match (is_grpc, trusted) {
-            (true, true) => self.call(request).await,
+            (true, true) => self.handle_grpc(request).await,
             (true, false) => {
-                let message = "a client certificate of the trusted CA is needed".into();
-                grpc::answer(Err(Status { code: Code::Unauthenticated, message }))
+                let message = "a client certificate signed by the trusted CA is required".into();
+                grpc::unary_response(Err(GrpcStatus { code: Code::Unauthenticated, message }))
             }
-            (false, true) => self.page(request.uri().path()).await,
+            (false, true) => self.handle_http(request.uri().path()).await,
             (false, false) => grpc::plain(
                 StatusCode::UNAUTHORIZED,
                 "text/plain",
-                "a client certificate of the trusted CA is needed\n",
+                "a client certificate signed by the trusted CA is required\n",
             ),
         }
     }
 
-    /// The pages beside gRPC.
-    pub async fn page(&self, path: &str) -> Response<Body> {
+    /// Serves the plain HTTP endpoints.
+    pub async fn handle_http(&self, path: &str) -> Response<Body> {
         let store = &*self.config.store;
         match path {
             "/health" => match store.head().await {
@@ -114,9 +121,9 @@ impl Endpoint {
                     grpc::plain(StatusCode::OK, "application/json", healthy)
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "health");
-                    let ill = r#"{"health":"false","reason":"STORE"}"#;
-                    grpc::plain(StatusCode::SERVICE_UNAVAILABLE, "application/json", ill)
+                    tracing::warn!(%error, "health check failed");
+                    let unhealthy = r#"{"health":"false","reason":"STORE"}"#;
+                    grpc::plain(StatusCode::SERVICE_UNAVAILABLE, "application/json", unhealthy)
                 }
             },
             "/version" => {
@@ -136,16 +143,17 @@ impl Endpoint {
         }
     }
 
-    async fn call(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    async fn handle_grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let (parts, body) = request.into_parts();
         let path = parts.uri.path();
         let mut messages = Messages::new(body);
         let Some(method) = METHODS.iter().find(|method| **method == path) else {
             self.metrics.count("unknown", Code::Unimplemented as u16);
             let name = path.trim_start_matches('/').replace('/', ".");
-            // A client that is still sending reads an end of the stream, not why it ended.
-            let _ = tokio::time::timeout(FIRST_MESSAGE_PATIENCE, messages.next::<()>()).await;
-            return grpc::answer(Err(Status::unimplemented(&name)));
+            // Wait for the request first. A client that is still sending would only see the stream
+            // close, and miss the status.
+            let _ = tokio::time::timeout(FIRST_MESSAGE_TIMEOUT, messages.next::<()>()).await;
+            return grpc::unary_response(Err(GrpcStatus::unimplemented(&name)));
         };
         if *method == "/etcdserverpb.Watch/Watch" {
             self.metrics.count(method, 0);
@@ -155,14 +163,14 @@ impl Endpoint {
             self.metrics.count(method, 0);
             let (sink, response) = grpc::stream();
             let (store, stopped) = (self.config.store.clone(), self.stop.subscribe());
-            // It ends as a watch does.
+            // The task exits when the client disconnects or `stop` is called.
             tokio::spawn(lease::keep_alive(store, messages, sink, stopped));
             return response;
         }
         let authority = parts.uri.authority().map(|authority| authority.as_str());
-        let result = self.one(method, messages, authority).await;
+        let result = self.handle_unary(method, messages, authority).await;
         self.metrics.count(method, result.as_ref().err().map_or(0, |status| status.code as u16));
-        grpc::answer(result)
+        grpc::unary_response(result)
     }
 
     fn watch(&self, messages: Messages) -> Response<Body> {
@@ -174,18 +182,19 @@ impl Endpoint {
             stopped: self.stop.subscribe(),
             progress_interval: self.config.progress_interval,
         };
-        // It ends with its client or with `stop`: the answer's body is its owner.
+        // The response body owns the task: it exits when the client disconnects or `stop` is
+        // called.
         tokio::spawn(stream.run());
         response
     }
 
-    /// The calls with one answer.
-    async fn one(
+    /// Dispatches a unary call.
+    async fn handle_unary(
         &self,
         method: &str,
         messages: Messages,
         authority: Option<&str>,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Bytes, GrpcStatus> {
         let store = &self.config.store;
         match method {
             "/etcdserverpb.KV/Range" => unary(messages, |q| self.range(q)).await,
@@ -237,78 +246,81 @@ impl Endpoint {
                 unary(messages, |_: proto::Empty| maintenance::members(&**store, url.clone())).await
             }
             "/grpc.health.v1.Health/Check" => unary(messages, |q| self.health(q)).await,
-            other => Err(Status::unimplemented(other)),
+            other => Err(GrpcStatus::unimplemented(other)),
         }
     }
 
-    async fn range(&self, request: RangeRequest) -> Result<proto::RangeResponse, Status> {
+    async fn range(&self, request: RangeRequest) -> Result<proto::RangeResponse, GrpcStatus> {
         range::check(&request)?;
         let store = &*self.config.store;
         let mut n_tries = 0;
         loop {
             let at = store.head().await?;
             n_tries += 1;
-            match range::range(&mut View::new(store, at), &request).await {
-                Ok(mut answer) => {
-                    answer.header = Some(header(at));
-                    return Ok(answer);
+            match range::range(&mut TxnView::new(store, at), &request).await {
+                Ok(mut response) => {
+                    response.header = Some(header(at));
+                    return Ok(response);
                 }
-                Err(fp_store::Error::Compacted { asked, .. })
+                Err(fp_store::Error::Compacted { requested: asked, .. })
                     if asked == at && n_tries < READ_TRIES_MAX => {}
                 Err(error) => return Err(error.into()),
             }
         }
     }
 
-    async fn put(&self, request: PutRequest) -> Result<proto::PutResponse, Status> {
-        match self.single(Op::Put(request)).await? {
-            (Answer::Put(answer), header) => Ok(proto::PutResponse { header, ..answer }),
-            _ => unreachable!("a put is answered as a put"),
+    async fn put(&self, request: PutRequest) -> Result<proto::PutResponse, GrpcStatus> {
+        match self.run_single_op(Op::Put(request)).await? {
+            (OpResponse::Put(response), header) => Ok(proto::PutResponse { header, ..response }),
+            _ => unreachable!("a put has a put response"),
         }
     }
 
     async fn delete(
         &self,
         request: DeleteRangeRequest,
-    ) -> Result<proto::DeleteRangeResponse, Status> {
-        match self.single(Op::DeleteRange(request)).await? {
-            (Answer::DeleteRange(answer), header) => {
-                Ok(proto::DeleteRangeResponse { header, ..answer })
+    ) -> Result<proto::DeleteRangeResponse, GrpcStatus> {
+        match self.run_single_op(Op::DeleteRange(request)).await? {
+            (OpResponse::DeleteRange(response), header) => {
+                Ok(proto::DeleteRangeResponse { header, ..response })
             }
-            _ => unreachable!("a delete is answered as a delete"),
+            _ => unreachable!("a delete has a delete response"),
         }
     }
 
-    /// A transaction of one operation.
-    async fn single(&self, op: Op) -> Result<(Answer, Option<ResponseHeader>), Status> {
+    /// Runs `op` as a single-operation transaction.
+    async fn run_single_op(
+        &self,
+        op: Op,
+    ) -> Result<(OpResponse, Option<ResponseHeader>), GrpcStatus> {
         let success = vec![RequestOp { request: Some(op) }];
         let request = TxnRequest { success, ..TxnRequest::default() };
-        let mut done = self.write(&request).await?;
-        let answer = done.answers.pop().expect("one operation has one answer");
-        Ok((answer, Some(header(done.revision))))
+        let mut outcome = self.write(&request).await?;
+        let response = outcome.responses.pop().expect("every operation has a response");
+        Ok((response, Some(header(outcome.revision))))
     }
 
-    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
-        let mut done = self.write(&request).await?;
-        let (at, succeeded) = (Some(header(done.revision)), done.succeeded);
-        for answer in &mut done.answers {
-            match answer {
-                Answer::Range(range) => range.header = at,
-                Answer::Put(put) => put.header = at,
-                Answer::DeleteRange(delete) => delete.header = at,
+    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, GrpcStatus> {
+        let mut outcome = self.write(&request).await?;
+        let (at, succeeded) = (Some(header(outcome.revision)), outcome.succeeded);
+        for response in &mut outcome.responses {
+            match response {
+                OpResponse::Range(range) => range.header = at,
+                OpResponse::Put(put) => put.header = at,
+                OpResponse::DeleteRange(delete) => delete.header = at,
             }
         }
-        Ok(TxnResponse { header: at, succeeded, responses: done.responses() })
+        Ok(TxnResponse { header: at, succeeded, responses: outcome.into_response_ops() })
     }
 
-    async fn write(&self, request: &TxnRequest) -> Result<txn::Done, Status> {
+    async fn write(&self, request: &TxnRequest) -> Result<txn::TxnOutcome, GrpcStatus> {
         if request.encoded_len() > self.config.request_bytes_max {
             return Err(status::TOO_LARGE);
         }
         txn::run(&*self.config.store, request).await
     }
 
-    async fn health(&self, _: HealthCheckRequest) -> Result<HealthCheckResponse, Status> {
+    async fn health(&self, _: HealthCheckRequest) -> Result<HealthCheckResponse, GrpcStatus> {
         const SERVING: i32 = 1;
         const NOT_SERVING: i32 = 2;
         let status = self.config.store.head().await.map_or(NOT_SERVING, |_| SERVING);
@@ -316,7 +328,7 @@ impl Endpoint {
     }
 }
 
-/// The methods that are served.
+/// The supported gRPC methods.
 const METHODS: &[&str] = &[
     "/etcdserverpb.KV/Range",
     "/etcdserverpb.KV/Put",
@@ -337,12 +349,12 @@ const METHODS: &[&str] = &[
     "/grpc.health.v1.Health/Check",
 ];
 
-async fn unary<Q, A, F>(messages: Messages, call: impl FnOnce(Q) -> F) -> Result<Bytes, Status>
+async fn unary<Q, A, F>(messages: Messages, call: impl FnOnce(Q) -> F) -> Result<Bytes, GrpcStatus>
 where
     Q: Message + Default,
     A: Message,
-    F: Future<Output = Result<A, Status>>,
+    F: Future<Output = Result<A, GrpcStatus>>,
 {
-    let request = messages.only().await?;
-    call(request).await.map(|answer| frame(&answer))
+    let request = messages.read_single().await?;
+    call(request).await.map(|response| frame(&response))
 }

@@ -1,4 +1,4 @@
-//! What etcd's tools ask of a server: status, hashes, members.
+//! The calls that etcd's tools use: status, hashes, alarms, the member list and compaction.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::proto::{
     AlarmRequest, HashKvRequest, HashResponse, HeaderOnly, Member, MemberListResponse,
     StatusResponse,
 };
-use crate::status::{self, Status};
+use crate::status::{self, GrpcStatus};
 
-/// Rows of a page while everything is read.
+/// The page size for reading the whole store.
 const PAGE_ROWS: usize = 500;
 
-/// `Maintenance.Status`.
-pub async fn status(store: &dyn Store, version: &str) -> Result<StatusResponse, Status> {
+/// Handles `Maintenance.Status`.
+pub async fn status(store: &dyn Store, version: &str) -> Result<StatusResponse, GrpcStatus> {
     let head = store.head().await?;
     let db_size = store.size_bytes().await?.map_or(0, u64::cast_signed);
     let index = head.0.unsigned_abs();
@@ -33,8 +33,12 @@ pub async fn status(store: &dyn Store, version: &str) -> Result<StatusResponse, 
     })
 }
 
-/// `Maintenance.HashKV`: over the keys that live at a revision, with their revisions and values.
-pub async fn hash_kv(store: &dyn Store, request: &HashKvRequest) -> Result<HashResponse, Status> {
+/// Handles `Maintenance.HashKV`. The hash covers all keys that exist at the requested revision,
+/// with their revisions and values.
+pub async fn hash_kv(
+    store: &dyn Store,
+    request: &HashKvRequest,
+) -> Result<HashResponse, GrpcStatus> {
     let head = store.head().await?;
     let at = if request.revision > 0 { Revision(request.revision) } else { head };
     if at > head {
@@ -53,7 +57,7 @@ pub async fn hash_kv(store: &dyn Store, request: &HashKvRequest) -> Result<HashR
 async fn hash_at(store: &dyn Store, at: Revision) -> Result<u32, Error> {
     let mut hasher = Sha256::new();
     let mut after = None;
-    // A store takes zero for the newest.
+    // Nothing exists at revision zero, but the store would treat zero as the newest revision.
     let mut more = at > Revision::ZERO;
     while more {
         let start_after = after.as_deref();
@@ -75,17 +79,18 @@ async fn hash_at(store: &dyn Store, at: Revision) -> Result<u32, Error> {
     Ok(u32::from_be_bytes(*first))
 }
 
-/// `Maintenance.Alarm`: there are none, so none can be raised and any may be lowered.
-pub async fn alarm(store: &dyn Store, request: AlarmRequest) -> Result<HeaderOnly, Status> {
+/// Handles `Maintenance.Alarm`. This server has no alarms, so activating one fails and deactivating
+/// one succeeds.
+pub async fn alarm(store: &dyn Store, request: AlarmRequest) -> Result<HeaderOnly, GrpcStatus> {
     const ACTIVATE: i32 = 1;
     if request.action == ACTIVATE {
-        return Err(Status::unimplemented("an alarm that a client raises"));
+        return Err(GrpcStatus::unimplemented("activating an alarm"));
     }
     Ok(HeaderOnly { header: Some(header(store.head().await?)) })
 }
 
-/// `Cluster.MemberList`: one member, reached as the caller reached it.
-pub async fn members(store: &dyn Store, url: String) -> Result<MemberListResponse, Status> {
+/// Handles `Cluster.MemberList`. Reports a single member at the URL that the client used.
+pub async fn members(store: &dyn Store, url: String) -> Result<MemberListResponse, GrpcStatus> {
     let member = Member {
         id: MEMBER_ID,
         name: "ferroplane".to_owned(),
@@ -96,8 +101,8 @@ pub async fn members(store: &dyn Store, url: String) -> Result<MemberListRespons
     Ok(MemberListResponse { header: Some(header(store.head().await?)), members: vec![member] })
 }
 
-/// `KV.Compact`.
-pub async fn compact(store: &Arc<dyn Store>, revision: i64) -> Result<HeaderOnly, Status> {
+/// Handles `KV.Compact`.
+pub async fn compact(store: &Arc<dyn Store>, revision: i64) -> Result<HeaderOnly, GrpcStatus> {
     if Revision(revision) <= store.compacted().await? {
         return Err(status::COMPACTED);
     }

@@ -4,15 +4,15 @@ use fp_base::Revision;
 
 use crate::proto::ResponseHeader;
 
-/// There is one member and no election: ids and term never change.
+/// The cluster has one member and holds no elections, so its ids and term are constant.
 pub const CLUSTER_ID: u64 = 0x6665_7272_6f70_6c61;
 pub(crate) const MEMBER_ID: u64 = 0x6b69_6e65_2d61_6c74;
 pub(crate) const RAFT_TERM: u64 = 1;
 
-/// The server stops: streams end.
+/// Becomes `true` when the server shuts down, which closes all streams.
 pub(crate) type Stopped = bool;
 
-/// The header of an answer at a revision.
+/// Builds a response header for `revision`.
 pub(crate) fn header(revision: Revision) -> ResponseHeader {
     ResponseHeader {
         cluster_id: CLUSTER_ID,

@@ -1,4 +1,4 @@
-//! Counters of calls, and the few gauges that dashboards of etcd and kine look at.
+//! Call counters, and the few gauges that etcd and kine dashboards use.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -6,10 +6,10 @@ use std::fmt::Write;
 use fp_store::{Error, Store};
 use parking_lot::Mutex;
 
-/// The methods that are counted by name; whatever else is called counts as `unknown`.
+/// Counts gRPC calls. Unsupported methods are counted as `unknown`.
 #[derive(Default)]
 pub struct Metrics {
-    /// By method and gRPC code.
+    /// The number of calls by method and gRPC code.
     calls: Mutex<BTreeMap<(&'static str, u16), u64>>,
 }
 
@@ -18,7 +18,7 @@ impl Metrics {
         *self.calls.lock().entry((method, code)).or_default() += 1;
     }
 
-    /// The text format of Prometheus.
+    /// Renders the metrics in the Prometheus text format.
     pub async fn render(&self, store: &dyn Store) -> Result<String, Error> {
         let head = store.head().await?;
         let compacted = store.compacted().await?;

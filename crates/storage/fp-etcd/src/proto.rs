@@ -1,8 +1,8 @@
-//! The messages of etcd's API that are read or written here: names and field numbers as in etcd
-//! 3.6 (`etcdserverpb`, `mvccpb`), `grpc.health.v1` for the health check.
+//! The etcd API messages that we use. Names and field numbers follow etcd 3.6 (`etcdserverpb`,
+//! `mvccpb`), and `grpc.health.v1` for the health check.
 //!
-//! Written by hand, so that a build needs no protocol compiler; the tests speak to it with etcd's
-//! own client. Fields that a request may carry and that change nothing here are left out.
+//! They are written by hand so that the build does not need `protoc`. The tests verify them with
+//! etcd's own client. Request fields that have no effect here are omitted.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message, Oneof};
@@ -167,19 +167,19 @@ pub enum CompareResult {
 pub struct Compare {
     #[prost(enumeration = "CompareResult", tag = "1")]
     pub result: i32,
-    /// VERSION 0, CREATE 1, MOD 2, VALUE 3, LEASE 4; `against` says the same in one.
+    /// VERSION 0, CREATE 1, MOD 2, VALUE 3, LEASE 4. Matches the variant of `operand`.
     #[prost(int32, tag = "2")]
     pub target: i32,
     #[prost(bytes = "bytes", tag = "3")]
     pub key: Bytes,
-    #[prost(oneof = "Against", tags = "4, 5, 6, 7, 8")]
-    pub against: Option<Against>,
+    #[prost(oneof = "CompareOperand", tags = "4, 5, 6, 7, 8")]
+    pub operand: Option<CompareOperand>,
     #[prost(bytes = "bytes", tag = "64")]
     pub range_end: Bytes,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-pub enum Against {
+pub enum CompareOperand {
     #[prost(int64, tag = "4")]
     Version(i64),
     #[prost(int64, tag = "5")]
@@ -206,19 +206,19 @@ pub enum Request {
     Put(PutRequest),
     #[prost(message, tag = "3")]
     DeleteRange(DeleteRangeRequest),
-    /// A transaction in a transaction: known, not served, not looked into.
+    /// A nested transaction. These are not supported, so the content is not decoded.
     #[prost(message, tag = "4")]
     Txn(Empty),
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub struct ResponseOp {
-    #[prost(oneof = "Answer", tags = "1, 2, 3")]
-    pub response: Option<Answer>,
+    #[prost(oneof = "OpResponse", tags = "1, 2, 3")]
+    pub response: Option<OpResponse>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
-pub enum Answer {
+pub enum OpResponse {
     #[prost(message, tag = "1")]
     Range(RangeResponse),
     #[prost(message, tag = "2")]
@@ -253,14 +253,14 @@ pub struct CompactionRequest {
     pub revision: i64,
 }
 
-/// The answer of whatever answers with a header alone.
+/// Any response that contains only a header.
 #[derive(Clone, PartialEq, Message)]
 pub struct HeaderOnly {
     #[prost(message, optional, tag = "1")]
     pub header: Option<ResponseHeader>,
 }
 
-/// A request without fields that matter here.
+/// Any request whose fields we do not need.
 #[derive(Clone, PartialEq, Message)]
 pub struct Empty {}
 
@@ -461,7 +461,7 @@ pub struct HashKvRequest {
     pub revision: i64,
 }
 
-/// Of `Hash` too, which has the first two fields.
+/// The response to `HashKV`. Also used for `Hash`, which has only the first two fields.
 #[derive(Clone, PartialEq, Message)]
 pub struct HashResponse {
     #[prost(message, optional, tag = "1")]

@@ -1,4 +1,4 @@
-//! `Range`: which rows, in which order, and what of them.
+//! The `Range` call: selects, filters and sorts rows.
 
 use std::cmp::Ordering;
 
@@ -8,30 +8,30 @@ use fp_store::{Error, Row};
 use crate::bounds::Bounds;
 use crate::compact_key::{key_value, version};
 use crate::proto::{RangeRequest, RangeResponse, SortOrder, SortTarget};
-use crate::status::{SORT_OPTION, Status};
-use crate::view::View;
+use crate::status::{GrpcStatus, SORT_OPTION};
+use crate::view::TxnView;
 
-/// What can be said of a request without the store.
-pub fn check(request: &RangeRequest) -> Result<(), Status> {
+/// Validates a request without accessing the store.
+pub fn check(request: &RangeRequest) -> Result<(), GrpcStatus> {
     Bounds::new(&request.key, &request.range_end)?;
     let known = SortOrder::try_from(request.sort_order).is_ok()
         && SortTarget::try_from(request.sort_target).is_ok();
     if known { Ok(()) } else { Err(SORT_OPTION) }
 }
 
-/// The answer, without its header.
-pub async fn range(view: &mut View<'_>, request: &RangeRequest) -> Result<RangeResponse, Error> {
-    let bounds = Bounds::new(&request.key, &request.range_end).expect("it was checked");
+/// Runs a range request. The caller fills in the response header.
+pub async fn range(view: &mut TxnView<'_>, request: &RangeRequest) -> Result<RangeResponse, Error> {
+    let bounds = Bounds::new(&request.key, &request.range_end).expect("the request was validated");
     let mut past;
     let view = match request.revision {
         ..=0 => view,
         at if Revision(at) > view.at => {
-            return Err(Error::Future { asked: Revision(at), newest: view.at });
+            return Err(Error::Future { requested: Revision(at), newest: view.at });
         }
         at => {
-            past = view.past(Revision(at));
+            past = view.at_revision(Revision(at));
             if bounds.is_empty() {
-                past.check_served().await?;
+                past.check_not_compacted().await?;
             }
             &mut past
         }
@@ -42,12 +42,12 @@ pub async fn range(view: &mut View<'_>, request: &RangeRequest) -> Result<RangeR
     }
     let plain = is_plain(request);
     let limit = usize::try_from(request.limit).unwrap_or(0);
-    // One more tells whether more follow.
-    let fetched = if plain && limit > 0 { limit.saturating_add(1) } else { 0 };
-    let found = view.find(&bounds, fetched).await?;
+    // Fetch one extra row to find out whether there are more.
+    let fetch_limit = if plain && limit > 0 { limit.saturating_add(1) } else { 0 };
+    let found = view.find(&bounds, fetch_limit).await?;
     let (mut rows, count) = (found.rows, found.n_keys.cast_signed());
     if !plain {
-        rows.retain(|row| is_wanted(request, row));
+        rows.retain(|row| matches_filters(request, row));
         sort(request, &mut rows);
     }
     let more = limit > 0 && rows.len() > limit;
@@ -61,7 +61,7 @@ pub async fn range(view: &mut View<'_>, request: &RangeRequest) -> Result<RangeR
     Ok(RangeResponse { header: None, kvs, more, count })
 }
 
-/// In key order and unfiltered.
+/// Returns whether the request has no filters and uses ascending key order.
 fn is_plain(request: &RangeRequest) -> bool {
     let filters = [
         request.min_mod_revision,
@@ -74,14 +74,14 @@ fn is_plain(request: &RangeRequest) -> bool {
         && request.sort_order != SortOrder::Descend as i32
 }
 
-fn is_wanted(request: &RangeRequest, row: &Row) -> bool {
+fn matches_filters(request: &RangeRequest, row: &Row) -> bool {
     let within =
         |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
     within(row.revision.0, request.min_mod_revision, request.max_mod_revision)
         && within(row.created.0, request.min_create_revision, request.max_create_revision)
 }
 
-/// As in etcd, a target without an order sorts ascending.
+/// Sorts the rows. As in etcd, the order defaults to ascending.
 fn sort(request: &RangeRequest, rows: &mut [Row]) {
     let by = |a: &Row, b: &Row| -> Ordering {
         match request.sort_target() {

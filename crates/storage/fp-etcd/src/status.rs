@@ -1,11 +1,12 @@
-//! gRPC statuses with etcd's codes and texts (`api/v3rpc/rpctypes`), which clients compare.
+//! gRPC statuses with etcd's exact codes and messages (`api/v3rpc/rpctypes`), because clients match
+//! on them.
 
 use std::borrow::Cow;
 use std::error::Error as _;
 
 use fp_store::Error;
 
-/// A gRPC status code, by number.
+/// A gRPC status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Code {
     InvalidArgument = 3,
@@ -18,48 +19,54 @@ pub enum Code {
     Unauthenticated = 16,
 }
 
-/// How a call ended that did not end well.
+/// The status of a failed call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Status {
+pub struct GrpcStatus {
     pub code: Code,
     pub message: Cow<'static, str>,
 }
 
-const fn known(code: Code, message: &'static str) -> Status {
-    Status { code, message: Cow::Borrowed(message) }
+const fn static_status(code: Code, message: &'static str) -> GrpcStatus {
+    GrpcStatus { code, message: Cow::Borrowed(message) }
 }
 
 use Code::{InvalidArgument, NotFound, OutOfRange, Unavailable};
 
-pub const EMPTY_KEY: Status = known(InvalidArgument, "etcdserver: key is not provided");
-pub const KEY_NOT_FOUND: Status = known(InvalidArgument, "etcdserver: key not found");
-pub const VALUE_PROVIDED: Status = known(InvalidArgument, "etcdserver: value is provided");
-pub const LEASE_PROVIDED: Status = known(InvalidArgument, "etcdserver: lease is provided");
-pub const TOO_MANY_OPS: Status =
-    known(InvalidArgument, "etcdserver: too many operations in txn request");
-pub const DUPLICATE_KEY: Status =
-    known(InvalidArgument, "etcdserver: duplicate key given in txn request");
-pub const SORT_OPTION: Status = known(InvalidArgument, "etcdserver: invalid sort option");
-pub const TOO_LARGE: Status = known(InvalidArgument, "etcdserver: request is too large");
-pub const COMPACTED: Status =
-    known(OutOfRange, "etcdserver: mvcc: required revision has been compacted");
-pub const FUTURE: Status =
-    known(OutOfRange, "etcdserver: mvcc: required revision is a future revision");
-pub const NO_SPACE: Status =
-    known(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
-pub const LEASE_NOT_FOUND: Status = known(NotFound, "etcdserver: requested lease not found");
-pub const LEASE_EXISTS: Status =
-    known(Code::FailedPrecondition, "etcdserver: lease already exists");
-pub const LEASE_TTL_TOO_LARGE: Status = known(OutOfRange, "etcdserver: too large lease TTL");
-pub const TOO_MANY_REQUESTS: Status =
-    known(Code::ResourceExhausted, "etcdserver: too many requests");
-pub const STOPPED: Status = known(Unavailable, "etcdserver: server stopped");
-/// The outcome is unknown: etcd's clients know this text for it.
-pub const TIMEOUT: Status = known(Unavailable, "etcdserver: request timed out");
+pub const EMPTY_KEY: GrpcStatus = static_status(InvalidArgument, "etcdserver: key is not provided");
+pub const KEY_NOT_FOUND: GrpcStatus = static_status(InvalidArgument, "etcdserver: key not found");
+pub const VALUE_PROVIDED: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: value is provided");
+pub const LEASE_PROVIDED: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: lease is provided");
+pub const TOO_MANY_OPS: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: too many operations in txn request");
+pub const DUPLICATE_KEY: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: duplicate key given in txn request");
+pub const SORT_OPTION: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: invalid sort option");
+pub const TOO_LARGE: GrpcStatus =
+    static_status(InvalidArgument, "etcdserver: request is too large");
+pub const COMPACTED: GrpcStatus =
+    static_status(OutOfRange, "etcdserver: mvcc: required revision has been compacted");
+pub const FUTURE: GrpcStatus =
+    static_status(OutOfRange, "etcdserver: mvcc: required revision is a future revision");
+pub const NO_SPACE: GrpcStatus =
+    static_status(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
+pub const LEASE_NOT_FOUND: GrpcStatus =
+    static_status(NotFound, "etcdserver: requested lease not found");
+pub const LEASE_EXISTS: GrpcStatus =
+    static_status(Code::FailedPrecondition, "etcdserver: lease already exists");
+pub const LEASE_TTL_TOO_LARGE: GrpcStatus =
+    static_status(OutOfRange, "etcdserver: too large lease TTL");
+pub const TOO_MANY_REQUESTS: GrpcStatus =
+    static_status(Code::ResourceExhausted, "etcdserver: too many requests");
+pub const STOPPED: GrpcStatus = static_status(Unavailable, "etcdserver: server stopped");
+/// etcd clients take this message to mean that the outcome of a write is unknown.
+pub const TIMEOUT: GrpcStatus = static_status(Unavailable, "etcdserver: request timed out");
 
-impl Status {
-    pub fn unimplemented(what: &str) -> Self {
-        let message = format!("{what} is not served by ferroplane store");
+impl GrpcStatus {
+    pub fn unimplemented(feature: &str) -> Self {
+        let message = format!("{feature} is not served by ferroplane store");
         Self { code: Code::Unimplemented, message: message.into() }
     }
 
@@ -68,7 +75,7 @@ impl Status {
     }
 }
 
-impl From<Error> for Status {
+impl From<Error> for GrpcStatus {
     fn from(error: Error) -> Self {
         match error {
             Error::Compacted { .. } => COMPACTED,
@@ -76,12 +83,12 @@ impl From<Error> for Status {
             Error::TooLarge { .. } => TOO_LARGE,
             Error::Key(_) => Self::invalid(format!("etcdserver: {error}")),
             Error::Unknown(_) => {
-                tracing::warn!(%error, source = error.source().map(|e| e.to_string()), "write");
+                tracing::warn!(%error, source = error.source().map(|e| e.to_string()), "write has an unknown outcome");
                 TIMEOUT
             }
-            Error::Unavailable { ref what, .. } if what.contains("no space") => NO_SPACE,
+            Error::Unavailable { reason: ref what, .. } if what.contains("no space") => NO_SPACE,
             Error::Unavailable { .. } => {
-                tracing::debug!(%error, source = error.source().map(|e| e.to_string()), "store");
+                tracing::debug!(%error, source = error.source().map(|e| e.to_string()), "store request failed");
                 Self { code: Unavailable, message: format!("etcdserver: {error}").into() }
             }
         }

@@ -1,7 +1,8 @@
-//! What a call sees: the store at one revision, and over it what the call itself has written.
+//! A transaction's view of the store: a snapshot at one revision, overlaid with the transaction's
+//! own writes.
 //!
-//! Invariant: whatever was read at the revision is in the footprint, so that a commit on condition
-//! of the footprint is as if everything had happened at once.
+//! Invariant: every read is recorded in the read set. A commit guarded by the read set therefore
+//! makes the whole transaction atomic.
 
 use std::collections::BTreeMap;
 
@@ -10,47 +11,48 @@ use fp_store::{Compare, Error, Key, LeaseId, ListQuery, Row, Store};
 
 use crate::bounds::Bounds;
 
-/// Rows of a page when the end of a range has to be looked for.
+/// The page size when scanning for the end of a range.
 const PAGE_ROWS: usize = 500;
 
-pub struct View<'a> {
+pub struct TxnView<'a> {
     store: &'a dyn Store,
     pub at: Revision,
-    /// What the call has written so far; `None` is a delete.
+    /// The transaction's writes so far. `None` is a delete.
     written: BTreeMap<Key, Option<Row>>,
     keys: BTreeMap<Key, Option<Revision>>,
     ranges: Vec<(String, Option<String>)>,
 }
 
-/// Rows in key order, and how many keys there are in all.
-pub struct Found {
+/// Rows in key order, and the total number of keys in the range.
+pub struct RangeRows {
     pub rows: Vec<Row>,
     pub n_keys: u64,
 }
 
-impl<'a> View<'a> {
+impl<'a> TxnView<'a> {
     pub fn new(store: &'a dyn Store, at: Revision) -> Self {
         let (written, keys) = (BTreeMap::new(), BTreeMap::new());
         Self { store, at, written, keys, ranges: Vec::new() }
     }
 
-    /// The same store at another revision, without what was written.
-    pub fn past(&self, at: Revision) -> View<'a> {
-        View::new(self.store, at)
+    /// Returns a view of the same store at another revision, without the pending writes.
+    pub fn at_revision(&self, at: Revision) -> TxnView<'a> {
+        TxnView::new(self.store, at)
     }
 
-    /// A read at the revision is not refused, also where there is nothing to ask the store for:
-    /// clients learn from it how far is compacted.
-    pub async fn check_served(&self) -> Result<(), Error> {
+    /// Fails if the revision is compacted. Reads of empty ranges need this check too, because
+    /// clients use them to find the compact revision.
+    pub async fn check_not_compacted(&self) -> Result<(), Error> {
         let oldest = self.store.compacted().await?;
         match self.at < oldest {
-            true => Err(Error::Compacted { asked: self.at, oldest }),
+            true => Err(Error::Compacted { requested: self.at, oldest }),
             false => Ok(()),
         }
     }
 
-    /// Nothing was written up to this revision. (A store takes zero for the newest.)
-    fn is_unwritten(&self) -> bool {
+    /// Returns whether the view precedes the first write. Such reads must not reach the store,
+    /// which treats zero as the newest revision.
+    fn is_before_first_write(&self) -> bool {
         self.at == Revision::ZERO
     }
 
@@ -62,7 +64,8 @@ impl<'a> View<'a> {
         if let Some(written) = self.written.get(key) {
             return Ok(written.clone());
         }
-        let row = if self.is_unwritten() { None } else { self.store.get(key, self.at).await? };
+        let row =
+            if self.is_before_first_write() { None } else { self.store.get(key, self.at).await? };
         self.keys.insert(key.clone(), row.as_ref().map(|row| row.revision));
         Ok(row)
     }
@@ -71,18 +74,18 @@ impl<'a> View<'a> {
         Ok(self.store.lease(id).await?.is_some())
     }
 
-    /// The first `limit` rows of the bounds (0: all).
-    pub async fn find(&mut self, bounds: &Bounds, limit: usize) -> Result<Found, Error> {
+    /// Returns the first `limit` rows within `bounds`, or all of them if `limit` is 0.
+    pub async fn find(&mut self, bounds: &Bounds, limit: usize) -> Result<RangeRows, Error> {
         let (from, end) = match bounds {
-            Bounds::Key(None) => return Ok(Found { rows: Vec::new(), n_keys: 0 }),
+            Bounds::Key(None) => return Ok(RangeRows { rows: Vec::new(), n_keys: 0 }),
             Bounds::Key(Some(key)) => {
                 let rows: Vec<_> = self.get(key).await?.into_iter().collect();
-                return Ok(Found { n_keys: rows.len() as u64, rows });
+                return Ok(RangeRows { n_keys: rows.len() as u64, rows });
             }
             Bounds::Range(from, end) => (from, end.as_deref()),
         };
         if bounds.is_empty() {
-            return Ok(Found { rows: Vec::new(), n_keys: 0 });
+            return Ok(RangeRows { rows: Vec::new(), n_keys: 0 });
         }
         self.ranges.push((from.clone(), end.map(str::to_owned)));
         let touched = self.written.keys().any(|key| bounds.contains(key));
@@ -102,16 +105,18 @@ impl<'a> View<'a> {
         }
         let n_keys = match limit {
             _ if limit == 0 || rows.len() < limit => rows.len() as u64,
-            _ if self.is_unwritten() => 0,
+            _ if self.is_before_first_write() => 0,
             _ => self.store.count_range(from, end, self.at).await?,
         };
-        Ok(Found { rows, n_keys })
+        Ok(RangeRows { rows, n_keys })
     }
 
-    /// How many keys there are.
+    /// Counts the keys within `bounds`.
     pub async fn count(&mut self, bounds: &Bounds) -> Result<u64, Error> {
         match bounds {
-            Bounds::Range(from, end) if self.written.is_empty() && !self.is_unwritten() => {
+            Bounds::Range(from, end)
+                if self.written.is_empty() && !self.is_before_first_write() =>
+            {
                 self.ranges.push((from.clone(), end.clone()));
                 self.store.count_range(from, end.as_deref(), self.at).await
             }
@@ -122,19 +127,20 @@ impl<'a> View<'a> {
     async fn list(&self, bounds: &Bounds, from: &str, limit: usize) -> Result<Vec<Row>, Error> {
         let prefix = bounds.prefix();
         let mut rows = Vec::new();
-        if self.is_unwritten() {
+        if self.is_before_first_write() {
             return Ok(rows);
         }
         let mut after: Option<Key> = match from.strip_suffix('\0') {
             Some(key) => Some(key.into()),
             None if from == prefix => None,
             None => {
-                // The key before `from` has no name: `from` is looked at alone.
+                // `start_after` is exclusive and `from` has no immediate predecessor, so fetch
+                // `from` separately.
                 rows.extend(self.store.get(from, self.at).await?);
                 Some(from.into())
             }
         };
-        // A prefix that says all the bounds say makes one list of it.
+        // If the range ends exactly where the prefix ends, a single list is enough.
         let exact = *bounds == Bounds::Range(from.to_owned(), fp_store::prefix_end(prefix));
         let page_rows = if exact { 0 } else { PAGE_ROWS };
         while limit == 0 || rows.len() < limit {
@@ -153,8 +159,8 @@ impl<'a> View<'a> {
         Ok(rows)
     }
 
-    /// Everything that was read, as conditions of a commit.
-    pub fn footprint(self) -> Vec<Compare> {
+    /// Converts the read set into guards for the commit.
+    pub fn into_guards(self) -> Vec<Compare> {
         let since = self.at;
         let keys = self.keys.into_iter().map(|(key, at)| match at {
             Some(at) => Compare::At(key, at),

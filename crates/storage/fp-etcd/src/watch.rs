@@ -1,13 +1,14 @@
-//! One stream of watches.
+//! The `Watch` call: one gRPC stream that multiplexes many watches.
 //!
-//! A task per watch turns the store's batches into events; the stream's own task sends them, so
-//! that what it knows a watch's progress to be has been sent before. A progress request is answered
-//! once every watch of the stream has been told everything up to the revision that was the newest
-//! when it was asked: the answer is in order with the events (as etcd does since 3.4.25).
+//! A task per watch converts the store's batches into events. The stream's own task sends them, so
+//! the progress that it records never runs ahead of the events sent. The response to a progress
+//! request is delayed until every watch on the stream has reached the revision that was the head
+//! when the request arrived. This keeps progress in order with events, as in etcd since 3.4.25.
 //!
-//! Invariants: what waits for a slow client is bounded by two queues, and a watch that waits reads
-//! on from the store's log; a response with events never ends inside a transaction, unless the
-//! client asked for fragments.
+//! Invariants:
+//! - Two bounded queues hold all data for a slow client. A watch that falls behind catches up from
+//!   the store's log.
+//! - A response never splits a transaction, unless the client enabled fragments.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,15 +30,15 @@ use crate::proto::{
     self, EventType, FilterType, KeyValue, WatchCreateRequest, WatchKind, WatchRequest,
     WatchResponse,
 };
-use crate::status::{self, Status};
+use crate::status::{self, GrpcStatus};
 
-/// Watches of one stream.
+/// The maximum number of watches per stream.
 const WATCHES_MAX: usize = 20_000;
-/// Batches of all watches of a stream that wait to be sent.
+/// The maximum number of queued batches per stream, across all its watches.
 const BATCHES_MAX: usize = 8;
-/// Progress requests that wait; more are answered together.
-const REQUESTS_MAX: usize = 16;
-/// The watch that answers are for which concern all, or none.
+/// The maximum number of pending progress requests. Further requests are merged into the last one.
+const PROGRESS_REQUESTS_MAX: usize = 16;
+/// The watch id in responses that apply to all watches or to none.
 const NO_WATCH: i64 = -1;
 
 pub struct Stream {
@@ -50,12 +51,12 @@ pub struct Stream {
 
 struct Watch {
     task: JoinHandle<()>,
-    /// Everything up to here has been sent.
+    /// All events up to this revision have been sent.
     progress: Revision,
     progress_notify: bool,
     fragment: bool,
-    /// Since the last round of progress notifications.
-    heard: bool,
+    /// Whether anything was sent since the last round of progress notifications.
+    sent_recently: bool,
 }
 
 impl Drop for Watch {
@@ -64,34 +65,35 @@ impl Drop for Watch {
     }
 }
 
-enum Item {
+enum WatchUpdate {
     Events { id: i64, events: Vec<proto::Event>, progress: Revision },
-    Ended { id: i64, error: Error },
+    Failed { id: i64, error: Error },
 }
 
-/// The watches of a stream, and what is asked of all of them.
+/// The watches and pending progress requests of a stream.
 #[derive(Default)]
 struct Watches {
     by_id: BTreeMap<i64, Watch>,
     next_id: i64,
-    /// The revisions at which progress was asked for, oldest first.
-    asked: VecDeque<Revision>,
+    /// The head at the time of each pending progress request, oldest first.
+    progress_requests: VecDeque<Revision>,
 }
 
-/// The client is gone.
-struct Gone;
+/// The client has disconnected.
+struct Disconnected;
 
 impl Stream {
-    /// Serves until the client ends it, the server stops, or a message is none.
+    /// Serves the stream until the client closes it or sends an invalid message, or the server
+    /// stops.
     pub async fn run(mut self) {
         let ended = self.serve().await;
         if let Ok(Some(status)) = ended {
-            // Nobody may be there to hear it.
+            // The client may have disconnected.
             let _ = self.sink.send(Err(status)).await;
         }
     }
 
-    async fn serve(&mut self) -> Result<Option<Status>, Gone> {
+    async fn serve(&mut self) -> Result<Option<GrpcStatus>, Disconnected> {
         let (items, mut batches) = mpsc::channel(BATCHES_MAX);
         let mut watches = Watches::default();
         let mut rounds = tokio::time::interval(self.progress_interval);
@@ -100,10 +102,10 @@ impl Stream {
         loop {
             tokio::select! {
                 _ = self.stopped.changed() => return Ok(Some(status::STOPPED)),
-                () = self.sink.closed() => return Err(Gone),
+                () = self.sink.closed() => return Err(Disconnected),
                 message = self.messages.next::<WatchRequest>() => match message {
                     Ok(Some(WatchRequest { kind })) => {
-                        if let Some(status) = self.asked(kind, &mut watches, &items).await? {
+                        if let Some(status) = self.handle_request(kind, &mut watches, &items).await? {
                             return Ok(Some(status));
                         }
                     }
@@ -111,20 +113,20 @@ impl Stream {
                     Err(status) => return Ok(Some(status)),
                 },
                 Some(item) = batches.recv() => {
-                    self.item(item, &mut watches).await?;
-                    self.answer_progress(&mut watches).await?;
+                    self.handle_update(item, &mut watches).await?;
+                    self.respond_to_progress_requests(&mut watches).await?;
                 }
-                _ = rounds.tick() => self.notify(&mut watches).await?,
+                _ = rounds.tick() => self.notify_idle_watches(&mut watches).await?,
             }
         }
     }
 
-    async fn asked(
+    async fn handle_request(
         &mut self,
         kind: Option<WatchKind>,
         watches: &mut Watches,
-        items: &mpsc::Sender<Item>,
-    ) -> Result<Option<Status>, Gone> {
+        items: &mpsc::Sender<WatchUpdate>,
+    ) -> Result<Option<GrpcStatus>, Disconnected> {
         match kind {
             Some(WatchKind::Create(request)) => {
                 let head = match self.store.head().await {
@@ -138,7 +140,7 @@ impl Stream {
                     let (watch_id, canceled) = (request.watch_id, true);
                     let response = WatchResponse { watch_id, canceled, ..Default::default() };
                     self.send(watch.progress, response).await?;
-                    self.answer_progress(watches).await?;
+                    self.respond_to_progress_requests(watches).await?;
                 }
             }
             Some(WatchKind::Progress(_)) => {
@@ -146,11 +148,11 @@ impl Stream {
                     Ok(head) => head,
                     Err(error) => return Ok(Some(error.into())),
                 };
-                if watches.asked.len() == REQUESTS_MAX {
-                    watches.asked.pop_back();
+                if watches.progress_requests.len() == PROGRESS_REQUESTS_MAX {
+                    watches.progress_requests.pop_back();
                 }
-                watches.asked.push_back(head);
-                self.answer_progress(watches).await?;
+                watches.progress_requests.push_back(head);
+                self.respond_to_progress_requests(watches).await?;
             }
             None => {}
         }
@@ -162,10 +164,10 @@ impl Stream {
         request: WatchCreateRequest,
         head: Revision,
         watches: &mut Watches,
-        items: &mpsc::Sender<Item>,
-    ) -> Result<(), Gone> {
-        let accepted = watches.id(request.watch_id).and_then(|id| {
-            // As in etcd, a watch without a key is one of every key from the first on.
+        items: &mpsc::Sender<WatchUpdate>,
+    ) -> Result<(), Disconnected> {
+        let accepted = watches.allocate_id(request.watch_id).and_then(|id| {
+            // As in etcd, an empty key means the smallest possible key.
             let key = if request.key.is_empty() {
                 Bytes::from_static(b"\0")
             } else {
@@ -179,14 +181,14 @@ impl Stream {
         let (id, bounds) = match accepted {
             Ok(accepted) => accepted,
             Err(cancel_reason) => {
-                let refused = WatchResponse {
+                let rejected = WatchResponse {
                     watch_id: NO_WATCH,
                     created: true,
                     canceled: true,
                     cancel_reason,
                     ..Default::default()
                 };
-                return self.send(head, refused).await;
+                return self.send(head, rejected).await;
             }
         };
         let created = WatchResponse { watch_id: id, created: true, ..Default::default() };
@@ -206,21 +208,25 @@ impl Stream {
         let task = tokio::spawn(follow(id, watcher, filter, items.clone()));
         let progress = Revision(from.0 - 1);
         let (progress_notify, fragment) = (request.progress_notify, request.fragment);
-        let watch = Watch { task, progress, progress_notify, fragment, heard: true };
+        let watch = Watch { task, progress, progress_notify, fragment, sent_recently: true };
         watches.by_id.insert(id, watch);
         Ok(())
     }
 
-    async fn item(&mut self, item: Item, watches: &mut Watches) -> Result<(), Gone> {
+    async fn handle_update(
+        &mut self,
+        item: WatchUpdate,
+        watches: &mut Watches,
+    ) -> Result<(), Disconnected> {
         match item {
-            Item::Events { id, events, progress } => {
-                // Canceled while this waited.
+            WatchUpdate::Events { id, events, progress } => {
+                // The watch may have been canceled while this batch was queued.
                 let Some(watch) = watches.by_id.get_mut(&id) else { return Ok(()) };
                 watch.progress = progress;
                 if events.is_empty() {
                     return Ok(());
                 }
-                watch.heard = true;
+                watch.sent_recently = true;
                 let parts = match watch.fragment {
                     true => fragments(events),
                     false => vec![events],
@@ -234,20 +240,21 @@ impl Stream {
                 }
                 Ok(())
             }
-            Item::Ended { id, error } => match watches.by_id.remove(&id) {
+            WatchUpdate::Failed { id, error } => match watches.by_id.remove(&id) {
                 Some(watch) => self.cancel(id, watch.progress, error).await,
                 None => Ok(()),
             },
         }
     }
 
-    /// Tells that the store ended a watch, and where it can be taken up again.
-    async fn cancel(&mut self, id: i64, at: Revision, error: Error) -> Result<(), Gone> {
+    /// Notifies the client that a watch failed. After a compaction, the response includes the
+    /// oldest revision to resume from.
+    async fn cancel(&mut self, id: i64, at: Revision, error: Error) -> Result<(), Disconnected> {
         let compact_revision = match &error {
             Error::Compacted { oldest, .. } => oldest.0,
             _ => 0,
         };
-        let cancel_reason = Status::from(error).message.into_owned();
+        let cancel_reason = GrpcStatus::from(error).message.into_owned();
         let response = WatchResponse {
             watch_id: id,
             canceled: true,
@@ -258,49 +265,54 @@ impl Stream {
         self.send(at, response).await
     }
 
-    async fn answer_progress(&mut self, watches: &mut Watches) -> Result<(), Gone> {
-        // Without a watch there is nothing to say, as in etcd.
-        let Some(least) = watches.by_id.values().map(|watch| watch.progress).min() else {
-            watches.asked.clear();
+    async fn respond_to_progress_requests(
+        &mut self,
+        watches: &mut Watches,
+    ) -> Result<(), Disconnected> {
+        // As in etcd, a stream without watches gets no response.
+        let Some(min_progress) = watches.by_id.values().map(|watch| watch.progress).min() else {
+            watches.progress_requests.clear();
             return Ok(());
         };
-        while let Some(asked) = watches.asked.pop_front_if(|asked| *asked <= least) {
+        while let Some(requested) =
+            watches.progress_requests.pop_front_if(|requested| *requested <= min_progress)
+        {
             let response = WatchResponse { watch_id: NO_WATCH, ..Default::default() };
-            self.send(asked, response).await?;
+            self.send(requested, response).await?;
         }
         Ok(())
     }
 
-    /// Tells the progress of those watches that want to hear of it and have heard nothing.
-    async fn notify(&mut self, watches: &mut Watches) -> Result<(), Gone> {
+    /// Sends a progress notification to each idle watch that requested them.
+    async fn notify_idle_watches(&mut self, watches: &mut Watches) -> Result<(), Disconnected> {
         for (id, watch) in &mut watches.by_id {
-            let heard = std::mem::replace(&mut watch.heard, false);
-            if watch.progress_notify && !heard {
+            let sent_recently = std::mem::replace(&mut watch.sent_recently, false);
+            if watch.progress_notify && !sent_recently {
                 let response = WatchResponse { watch_id: *id, ..Default::default() };
                 let bytes =
                     frame(&WatchResponse { header: Some(header(watch.progress)), ..response });
-                self.sink.send(Ok(bytes)).await.map_err(|_| Gone)?;
+                self.sink.send(Ok(bytes)).await.map_err(|_| Disconnected)?;
             }
         }
         Ok(())
     }
 
-    async fn send(&mut self, at: Revision, response: WatchResponse) -> Result<(), Gone> {
+    async fn send(&mut self, at: Revision, response: WatchResponse) -> Result<(), Disconnected> {
         let bytes = frame(&WatchResponse { header: Some(header(at)), ..response });
-        self.sink.send(Ok(bytes)).await.map_err(|_| Gone)
+        self.sink.send(Ok(bytes)).await.map_err(|_| Disconnected)
     }
 }
 
 impl Watches {
-    /// The id of a new watch: the one wanted, or the next that is free when none (0) is.
-    fn id(&mut self, wanted: i64) -> Result<i64, String> {
+    /// Returns the id for a new watch: `requested`, or the next free id if `requested` is 0.
+    fn allocate_id(&mut self, requested: i64) -> Result<i64, String> {
         if self.by_id.len() >= WATCHES_MAX {
             return Err(status::TOO_MANY_REQUESTS.message.into_owned());
         }
-        if wanted != 0 {
-            return match self.by_id.contains_key(&wanted) {
+        if requested != 0 {
+            return match self.by_id.contains_key(&requested) {
                 true => Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned()),
-                false => Ok(wanted),
+                false => Ok(requested),
             };
         }
         while self.by_id.contains_key(&self.next_id) {
@@ -311,7 +323,7 @@ impl Watches {
     }
 }
 
-/// What a watch lets through, and in which form.
+/// Selects and converts the events of a watch.
 struct Filter {
     bounds: Bounds,
     puts: bool,
@@ -319,17 +331,22 @@ struct Filter {
     prev_kv: bool,
 }
 
-/// Follows one watch until it ends or is aborted.
-async fn follow(id: i64, mut watcher: Box<dyn Watcher>, filter: Filter, items: mpsc::Sender<Item>) {
+/// Forwards the batches of one watch until it fails or the task is aborted.
+async fn follow(
+    id: i64,
+    mut watcher: Box<dyn Watcher>,
+    filter: Filter,
+    items: mpsc::Sender<WatchUpdate>,
+) {
     loop {
         let item = match watcher.next().await {
             Ok(batch) => {
-                let events = batch.events.into_iter().filter_map(|event| filter.pass(event));
-                Item::Events { id, events: events.collect(), progress: batch.progress }
+                let events = batch.events.into_iter().filter_map(|event| filter.apply(event));
+                WatchUpdate::Events { id, events: events.collect(), progress: batch.progress }
             }
-            Err(error) => Item::Ended { id, error },
+            Err(error) => WatchUpdate::Failed { id, error },
         };
-        let ended = matches!(item, Item::Ended { .. });
+        let ended = matches!(item, WatchUpdate::Failed { .. });
         if items.send(item).await.is_err() || ended {
             return;
         }
@@ -337,7 +354,7 @@ async fn follow(id: i64, mut watcher: Box<dyn Watcher>, filter: Filter, items: m
 }
 
 impl Filter {
-    fn pass(&self, event: fp_store::Event) -> Option<proto::Event> {
+    fn apply(&self, event: fp_store::Event) -> Option<proto::Event> {
         let deleted = event.kind == EventKind::Deleted;
         let wanted = if deleted { self.deletes } else { self.puts };
         if !wanted || !self.bounds.contains(&event.row.key) {
@@ -347,7 +364,7 @@ impl Filter {
             key_value(Row { value, revision: event.previous_revision, ..event.row.clone() })
         });
         let kv = key_value(event.row);
-        // Of a delete only the key and its revision are told.
+        // A delete event contains only the key and the revision.
         let kv = match deleted {
             true => KeyValue { key: kv.key, mod_revision: kv.mod_revision, ..Default::default() },
             false => kv,
@@ -357,13 +374,13 @@ impl Filter {
     }
 }
 
-/// Parts that a client with a limit on messages can take.
+/// Splits events into fragments that fit the client's message size limit.
 fn fragments(events: Vec<proto::Event>) -> Vec<Vec<proto::Event>> {
     let mut parts = vec![Vec::new()];
     let mut n_bytes = 0;
     for event in events {
         let size = event.encoded_len();
-        let part = parts.last_mut().expect("there is one");
+        let part = parts.last_mut().expect("`parts` is never empty");
         if n_bytes + size > MESSAGE_BYTES_MAX && !part.is_empty() {
             parts.push(vec![event]);
             n_bytes = size;

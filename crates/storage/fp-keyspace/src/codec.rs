@@ -1,5 +1,5 @@
-//! The value codec: built-ins as Kubernetes protobuf, CRDs as JSON of
-//! `apiextensions.k8s.io/v1beta1`, custom resources as JSON the way Go prints it.
+//! Encodes and decodes stored values. Built-ins are stored as Kubernetes protobuf, CRDs as
+//! `apiextensions.k8s.io/v1beta1` JSON, and custom resources as JSON formatted like Go's.
 
 use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
@@ -9,77 +9,81 @@ use fp_base::well_known::CLUSTER;
 use fp_base::{Gr, Revision, Segment};
 use fp_builtin::core_v1::event;
 use fp_builtin::crd;
-use fp_object::json::{self, Scanned};
+use fp_object::json::{self, MetaSummary};
 use fp_object::meta::Meta;
 use fp_object::{Object, proto};
 use fp_schema::ResourceInfo;
 
-use crate::{Draft, Error, Layout, Parts, Served, stored_gr};
+use crate::{DraftBody, Error, KeyParts, Layout, ServedBody, stored_gr};
 
-/// What an encrypted value begins with.
-const ENCRYPTED: &[u8] = b"k8s:enc:";
+/// The prefix of an encrypted value.
+const ENCRYPTED_PREFIX: &[u8] = b"k8s:enc:";
 
 static CRDS: LazyLock<Gr> =
     LazyLock::new(|| Gr::new("apiextensions.k8s.io", "customresourcedefinitions"));
-/// Under their key stand the events of `events.k8s.io` too.
+/// Core events. Events in `events.k8s.io` are stored under the same keys.
 static EVENTS: LazyLock<Gr> = LazyLock::new(|| Gr::new("", "events"));
 
 /// An object ready to be stored.
-pub struct Encoded {
+pub struct EncodedObject {
     /// The bytes to store.
     pub value: Bytes,
-    /// What a reader of these bytes will get, once they have a revision.
-    pub draft: Draft,
+    /// The body that readers will get once the write has a revision.
+    pub draft: DraftBody,
 }
 
 impl Layout {
-    /// Encodes an object, which is in the resource's storage version. What a reader learns from
-    /// the key or the row is left out: `resourceVersion`, `selfLink` and the cluster.
-    pub fn encode(&self, info: &ResourceInfo, object: &Object) -> Result<Encoded, Error> {
-        let object = stripped(object);
+    /// Encodes an object, which must be in the resource's storage version. Omits `resourceVersion`,
+    /// `selfLink` and the cluster, which readers derive from the key and the row.
+    pub fn encode(&self, info: &ResourceInfo, object: &Object) -> Result<EncodedObject, Error> {
+        let object = strip_server_fields(object);
         let Some(builtin) = self.stored_as(info) else {
             let mut text = json::to_go_vec(&*object);
             let value_len = text.len();
             text.push(b'\n');
             let value = Bytes::from(text);
-            let draft = Draft::new(value.slice(..value_len), Scanned::of(&object));
-            return Ok(Encoded { value, draft });
+            let draft = DraftBody::new(value.slice(..value_len), MetaSummary::from_object(&object));
+            return Ok(EncodedObject { value, draft });
         };
         let value = encode_builtin(builtin, &object)?;
         let draft = match decode_builtin(builtin, &value, &[])? {
-            Decoded::Protobuf(json, scanned) => Draft::new(json, scanned),
-            Decoded::Json(object) => Draft::new(json::to_go_vec(&object), Scanned::of(&object)),
+            DecodedBuiltin::Protobuf(json, scanned) => DraftBody::new(json, scanned),
+            DecodedBuiltin::Json(object) => {
+                DraftBody::new(json::to_go_vec(&object), MetaSummary::from_object(&object))
+            }
         };
-        Ok(Encoded { value: value.into(), draft })
+        Ok(EncodedObject { value: value.into(), draft })
     }
 
-    /// The served form of a value, which is stored at a revision under the key `parts`.
+    /// Decodes the value stored under the key `parts` at `revision` into the body that clients get.
     pub fn decode(
         &self,
-        parts: &Parts<'_>,
+        parts: &KeyParts<'_>,
         value: &[u8],
         revision: Revision,
-    ) -> Result<Served, Error> {
-        if value.starts_with(ENCRYPTED) {
+    ) -> Result<ServedBody, Error> {
+        if value.starts_with(ENCRYPTED_PREFIX) {
             return Err(Error::Encrypted);
         }
         if parts.segment == Segment::Builtin {
             let builtin = self.builtin(parts.group, parts.resource);
             let (revision, cluster) = (revision.to_string(), parts.cluster.as_str());
-            let own = proto::meta::server_fields(&revision, (CLUSTER, cluster));
-            return Ok(match decode_builtin(builtin.ok_or(Error::Format)?, value, &own)? {
-                Decoded::Protobuf(json, scanned) => Served::new(json, scanned),
-                Decoded::Json(mut object) => {
-                    object.set_meta("resourceVersion", revision);
-                    object.set_annotation(CLUSTER, cluster);
-                    Served::new(json::to_go_vec(&object), Scanned::of(&object))
-                }
-            });
+            let server_fields = proto::meta::server_fields(&revision, (CLUSTER, cluster));
+            return Ok(
+                match decode_builtin(builtin.ok_or(Error::Format)?, value, &server_fields)? {
+                    DecodedBuiltin::Protobuf(json, scanned) => ServedBody::new(json, scanned),
+                    DecodedBuiltin::Json(mut object) => {
+                        object.set_meta("resourceVersion", revision);
+                        object.set_annotation(CLUSTER, cluster);
+                        ServedBody::new(json::to_go_vec(&object), MetaSummary::from_object(&object))
+                    }
+                },
+            );
         }
-        Served::scan(value, &parts.cluster, revision)
+        ServedBody::scan(value, &parts.cluster, revision)
     }
 
-    /// The built-in resource whose form the objects of `info` are stored in.
+    /// Returns the built-in resource that objects of `info` are stored as, if any.
     fn stored_as(&self, info: &ResourceInfo) -> Option<&Arc<ResourceInfo>> {
         let gr = stored_gr(info);
         self.builtin(&gr.group, &gr.resource).filter(|_| info.segment == Segment::Builtin)
@@ -103,15 +107,20 @@ fn encode_builtin(info: &ResourceInfo, object: &Object) -> Result<Vec<u8>, Error
     Ok(proto::wrap(&fp_builtin::stored_gv(info).to_string(), &info.kind, &raw))
 }
 
-/// A built-in object as it was stored.
-enum Decoded {
-    /// Its JSON.
-    Protobuf(Vec<u8>, Scanned),
+/// A decoded built-in object, by storage format.
+enum DecodedBuiltin {
+    /// Stored as protobuf and converted to JSON text.
+    Protobuf(Vec<u8>, MetaSummary),
     Json(Object),
 }
 
-/// Reads protobuf, to which it adds `more`, or the JSON that Kubernetes reads as well.
-fn decode_builtin(info: &ResourceInfo, value: &[u8], more: &[u8]) -> Result<Decoded, Error> {
+/// Decodes a stored built-in. Like Kubernetes, this accepts both protobuf and JSON. `extra_fields`
+/// is only merged into protobuf values.
+fn decode_builtin(
+    info: &ResourceInfo,
+    value: &[u8],
+    extra_fields: &[u8],
+) -> Result<DecodedBuiltin, Error> {
     let version = info.api_version(&info.storage_version().name);
     let is_known = |v: &str| v == version || v == fp_builtin::stored_gv(info).to_string();
     if value.starts_with(proto::PREFIX) {
@@ -120,9 +129,9 @@ fn decode_builtin(info: &ResourceInfo, value: &[u8], more: &[u8]) -> Result<Deco
             return Err(Error::Version(unknown.api_version.to_owned()));
         }
         let message = info.proto.ok_or(Error::Format)?;
-        let json = proto::decode_text(message, &version, unknown.kind, unknown.raw, more);
+        let json = proto::decode_text(message, &version, unknown.kind, unknown.raw, extra_fields);
         let scanned = proto::meta::scan(unknown.raw).map_err(Error::Protobuf)?;
-        Ok(Decoded::Protobuf(json.map_err(Error::Protobuf)?, scanned))
+        Ok(DecodedBuiltin::Protobuf(json.map_err(Error::Protobuf)?, scanned))
     } else if value.first() == Some(&b'{') {
         let mut object = json::decode_stored(value).map_err(Error::Json)?;
         match object.api_version() {
@@ -133,14 +142,14 @@ fn decode_builtin(info: &ResourceInfo, value: &[u8], more: &[u8]) -> Result<Deco
             }
             other => return Err(Error::Version(other.to_owned())),
         }
-        Ok(Decoded::Json(object))
+        Ok(DecodedBuiltin::Json(object))
     } else {
         Err(Error::Format)
     }
 }
 
-/// The object without what is not stored. Mostly nothing is to be removed, then nothing is copied.
-fn stripped(object: &Object) -> Cow<'_, Object> {
+/// Removes the fields that are not stored. Usually none are present, and the object is not copied.
+fn strip_server_fields(object: &Object) -> Cow<'_, Object> {
     const ANNOTATIONS: &[&str] = &["metadata", "annotations"];
     const PATHS: [&[&str]; 3] = [
         &["metadata", "resourceVersion"],

@@ -1,15 +1,15 @@
-//! A stored body on its way to readers.
+//! Converts stored objects into the JSON bodies that clients get.
 
 use bytes::Bytes;
 use fp_base::well_known::CLUSTER;
 use fp_base::{ClusterName, Revision};
-use fp_object::json::{self, Scanned};
+use fp_object::json::{self, MetaSummary};
 
 use crate::Error;
 
-/// A body as it is served, and what is asked of it often.
+/// An object's body as served to clients, with frequently used metadata extracted.
 #[derive(Debug)]
-pub struct Served {
+pub struct ServedBody {
     /// Compact JSON.
     pub json: Vec<u8>,
     /// Sorted by key.
@@ -17,44 +17,49 @@ pub struct Served {
     pub deleting: bool,
 }
 
-impl Served {
-    pub(crate) fn new(json: Vec<u8>, scanned: Scanned) -> Self {
+impl ServedBody {
+    pub(crate) fn new(json: Vec<u8>, scanned: MetaSummary) -> Self {
         // `shrink_to_fit` may keep the larger block, so copy.
         let json = if json.capacity() > json.len() { json.as_slice().to_vec() } else { json };
         Self { json, labels: scanned.labels, deleting: scanned.deleting }
     }
 
-    /// A stored custom resource, of which not all is parsed.
+    /// Builds the body of a stored custom resource without fully parsing it.
     pub(crate) fn scan(
         json: &[u8],
         cluster: &ClusterName,
         revision: Revision,
     ) -> Result<Self, Error> {
-        let taken = json::take_in(json, &revision.to_string(), (CLUSTER, cluster.as_str()));
-        let (json, scanned) = taken.map_err(Error::Json)?;
+        let result = json::validate_with_server_fields(
+            json,
+            &revision.to_string(),
+            (CLUSTER, cluster.as_str()),
+        );
+        let (json, scanned) = result.map_err(Error::Json)?;
         Ok(Self::new(json, scanned))
     }
 }
 
-/// A body that lacks its revision, which a write learns last, and its cluster, which is its key's.
+/// A body without its revision and cluster. The revision is only known after the commit, and the
+/// cluster comes from the key.
 #[derive(Debug)]
-pub struct Draft {
-    /// Compact JSON of an object, which can be read back.
+pub struct DraftBody {
+    /// The object as valid, compact JSON.
     json: Bytes,
     labels: Box<[(Box<str>, Box<str>)]>,
     deleting: bool,
 }
 
-impl Draft {
-    pub(crate) fn new(json: impl Into<Bytes>, scanned: Scanned) -> Self {
+impl DraftBody {
+    pub(crate) fn new(json: impl Into<Bytes>, scanned: MetaSummary) -> Self {
         Self { json: json.into(), labels: scanned.labels, deleting: scanned.deleting }
     }
 
-    /// The body as it is served: its revision and its cluster are spliced in, and stand for what
-    /// it says of them itself.
-    pub fn at(&self, cluster: &ClusterName, revision: Revision) -> Served {
-        let json = respin(&self.json, cluster, revision);
-        Served {
+    /// Builds the served body by splicing in the revision and the cluster, replacing any existing
+    /// values.
+    pub fn to_served(&self, cluster: &ClusterName, revision: Revision) -> ServedBody {
+        let json = with_revision(&self.json, cluster, revision);
+        ServedBody {
             json: json.expect("the JSON was written from a parsed object"),
             labels: self.labels.clone(),
             deleting: self.deleting,
@@ -62,8 +67,12 @@ impl Draft {
     }
 }
 
-/// A served body at another revision.
-pub fn respin(json: &[u8], cluster: &ClusterName, revision: Revision) -> Result<Vec<u8>, Error> {
+/// Returns a copy of a served body with a different revision.
+pub fn with_revision(
+    json: &[u8],
+    cluster: &ClusterName,
+    revision: Revision,
+) -> Result<Vec<u8>, Error> {
     json::with_server_fields(json, &revision.to_string(), (CLUSTER, cluster.as_str()))
         .map_err(Error::Json)
 }

@@ -1,4 +1,4 @@
-//! Keys and values that a Go kcp wrote (`tests/oracle/golden`).
+//! Tests against keys and values written by Go kcp (`tests/oracle/golden`).
 
 use std::path::Path;
 
@@ -7,14 +7,14 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use fp_base::{Revision, Segment};
 use fp_builtin::crd;
-use fp_keyspace::{Layout, PREFIX, Spot};
+use fp_keyspace::{Layout, ObjectLocation, PREFIX};
 use fp_object::meta::Meta;
 use fp_object::{Value, json, proto};
 use fp_schema::ResourceInfo;
 
 fn golden(name: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/oracle/golden");
-    std::fs::read_to_string(root.join(name)).expect("a file of facts")
+    std::fs::read_to_string(root.join(name)).expect("read the golden file")
 }
 
 fn layout() -> Layout {
@@ -26,18 +26,22 @@ fn every_key_splits() {
     let keys = golden("keys.txt");
     let layout = layout();
     for key in keys.lines() {
-        let parts = layout.split(key).unwrap_or_else(|| panic!("{key} does not split"));
+        let parts = layout.split(key).unwrap_or_else(|| panic!("cannot parse {key}"));
         let Some(info) = fp_builtin::resource(parts.group, parts.resource) else {
-            assert!(parts.segment != Segment::Builtin, "{key} is of an unknown built-in");
+            assert!(parts.segment != Segment::Builtin, "{key} belongs to an unknown built-in");
             continue;
         };
-        let spot = Spot { cluster: &parts.cluster, namespace: parts.namespace, name: parts.name };
-        assert_eq!(&*layout.key(info, spot).expect("a key"), key);
+        let location = ObjectLocation {
+            cluster: &parts.cluster,
+            namespace: parts.namespace,
+            name: parts.name,
+        };
+        assert_eq!(&*layout.key(info, location).expect("a key"), key);
     }
 }
 
-/// Each value decodes, and a built-in's encodes back to the same bytes: by the layout, but for the
-/// annotation that we do not store; with it by what the layout is made of.
+/// Every value decodes, and built-ins encode back to the same bytes. `Layout` strips the cluster
+/// annotation, so values that contain it go through the underlying codecs instead.
 #[test]
 fn every_value_decodes() {
     let values = golden("values.json");
@@ -46,7 +50,7 @@ fn every_value_decodes() {
     let mut n_same = 0;
     for item in values.as_array().expect("a list") {
         let key = item["key"].as_str().expect("a key");
-        let parts = layout.split(key).unwrap_or_else(|| panic!("{key} does not split"));
+        let parts = layout.split(key).unwrap_or_else(|| panic!("cannot parse {key}"));
         let value = match item.get("json").and_then(Value::as_str) {
             Some(text) => Bytes::from(text.to_owned()),
             None => {
@@ -62,26 +66,26 @@ fn every_value_decodes() {
         let builtin = fp_builtin::resource(parts.group, parts.resource);
         let Some(info) = builtin else { continue };
         let encoded = if contains(&value, b"kcp.io/cluster") {
-            again(info, &value)
+            round_trip(info, &value)
         } else {
-            layout.encode(info, &object).expect("what was stored can be stored").value
+            layout.encode(info, &object).expect("encode the decoded object").value
         };
         assert_eq!(encoded.escape_ascii().to_string(), value.escape_ascii().to_string(), "{key}");
         n_same += 1;
     }
-    assert_eq!(n_same, 8, "values of built-ins");
+    assert_eq!(n_same, 8, "number of built-in values");
 }
 
-/// Decoded and encoded, nothing left out.
-fn again(info: &ResourceInfo, value: &[u8]) -> Bytes {
+/// Decodes and re-encodes a value without stripping any fields.
+fn round_trip(info: &ResourceInfo, value: &[u8]) -> Bytes {
     if &*info.kind == "CustomResourceDefinition" {
         let object = crd::decode_stored(value).expect("a stored definition");
-        return crd::encode_stored(&object).expect("what was stored can be stored").into();
+        return crd::encode_stored(&object).expect("encode the decoded object").into();
     }
     let message = info.proto.expect("every built-in has a message");
     let unknown = proto::unwrap(value).expect("an envelope");
     let object = proto::decode(message, unknown.raw).expect("protobuf");
-    let raw = proto::encode(message, &object).expect("what was stored can be stored");
+    let raw = proto::encode(message, &object).expect("encode the decoded object");
     proto::wrap(unknown.api_version, &info.kind, &raw).into()
 }
 

@@ -1,4 +1,5 @@
-//! The file of a backup, which has its name only when it is whole and on the disk.
+//! Creates backup files atomically. A file only gets its final name once it is complete and synced
+//! to disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Error, ErrorKind, Result, Write};
@@ -7,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Written beside its name; removed when it is dropped before [`BackupFile::keep`].
+/// A backup being written to a temporary file next to its final path. The file is removed on drop
+/// unless [`BackupFile::persist`] was called.
 pub struct BackupFile {
     out: BufWriter<File>,
     partial: Option<PathBuf>,
@@ -15,31 +17,34 @@ pub struct BackupFile {
 }
 
 impl BackupFile {
-    /// A name that is taken is refused.
+    /// Creates the temporary file. Fails if `path` already exists.
     pub fn create(path: &Path) -> Result<Self> {
         if path.symlink_metadata().is_ok() {
-            return Err(Error::new(ErrorKind::AlreadyExists, "it exists: name another file"));
+            return Err(Error::new(
+                ErrorKind::AlreadyExists,
+                "the file already exists: choose another name",
+            ));
         }
         let mut partial = path.as_os_str().to_owned();
         partial.push(format!(".partial-{}", std::process::id()));
         let partial = PathBuf::from(partial);
-        // What is in there are secrets.
+        // Backups contain secrets.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&partial)?;
         let out = BufWriter::with_capacity(BUFFER_BYTES, file);
         Ok(Self { out, partial: Some(partial), path: path.to_owned() })
     }
 
-    /// Makes it durable and gives it its name.
-    pub fn keep(mut self) -> Result<()> {
+    /// Syncs the file to disk and moves it to its final path.
+    pub fn persist(mut self) -> Result<()> {
         self.out.flush()?;
         self.out.get_ref().sync_all()?;
-        let partial = self.partial.as_ref().expect("it is taken only here, once");
-        // A link never replaces what came there meanwhile; a rename would.
+        let partial = self.partial.as_ref().expect("only this method clears `partial`");
+        // Unlike a rename, a hard link never overwrites a file that was created in the meantime.
         std::fs::hard_link(partial, &self.path)?;
         std::fs::remove_file(partial)?;
         self.partial = None;
-        let folder = self.path.parent().filter(|folder| *folder != Path::new(""));
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+        let dir = self.path.parent().filter(|dir| *dir != Path::new(""));
+        File::open(dir.unwrap_or(Path::new(".")))?.sync_all()
     }
 }
 
@@ -56,7 +61,7 @@ impl Write for BackupFile {
 impl Drop for BackupFile {
     fn drop(&mut self) {
         if let Some(partial) = &self.partial {
-            // Nothing can be done about one that stays; its name says what it is.
+            // Best effort. If the file is left behind, its name marks it as partial.
             let _ = std::fs::remove_file(partial);
         }
     }

@@ -1,36 +1,37 @@
-//! The bytes: blocks, records, header and trailer, each both ways. All numbers are little-endian.
+//! The binary encoding of blocks, records, header and trailer. All numbers are little-endian.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{KEY_BYTES_MAX, Life, Row, VALUE_BYTES_MAX};
+use fp_store::{KEY_BYTES_MAX, Lifetime, Row, VALUE_BYTES_MAX};
 use sha2::{Digest, Sha256};
 
 use crate::Header;
 
-/// The first line, up to the version.
+/// The start of the first line. The version follows it.
 pub(crate) const MAGIC: &str = "ferroplane-backup ";
-/// The longest first line.
+/// The maximum length of the first line.
 pub(crate) const FIRST_LINE_MAX: usize = MAGIC.len() + 11;
-/// A block is written when its records have so many bytes.
+/// A block is flushed once its records reach this size.
 pub(crate) const BLOCK_BYTES: usize = 256 << 10;
-/// No block has more: one record of the longest key and value beyond the above.
+/// The maximum size of a block: [`BLOCK_BYTES`] plus the largest possible record.
 pub(crate) const BLOCK_BYTES_MAX: usize =
     BLOCK_BYTES + RECORD_BYTES + KEY_BYTES_MAX + VALUE_BYTES_MAX;
-/// A record without its key and value.
+/// The size of a record, excluding its key and value.
 const RECORD_BYTES: usize = 4 + 4 + 8 + 8 + 4;
-/// Kind and length before a block, checksum after it.
+/// The size of the kind and length fields that precede a block's payload.
 pub(crate) const FRAME_BYTES: usize = 1 + 4;
-pub(crate) const SUM_BYTES: usize = 8;
+pub(crate) const CHECKSUM_BYTES: usize = 8;
 pub(crate) const DIGEST_BYTES: usize = 32;
 
 pub(crate) const HEADER: u8 = b'H';
 pub(crate) const RECORDS: u8 = b'R';
 pub(crate) const TRAILER: u8 = b'T';
 
-/// The checksum after a block: the first bytes of the SHA-256 of its number, kind and payload.
-pub(crate) fn sum(block: u64, kind: u8, payload: &[u8]) -> [u8; SUM_BYTES] {
+/// Computes the checksum that follows a block: the truncated SHA-256 of its number, kind, length
+/// and payload.
+pub(crate) fn checksum(block: u64, kind: u8, payload: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut hash = Sha256::new();
     hash.update(block.to_le_bytes());
     hash.update([kind]);
@@ -40,7 +41,7 @@ pub(crate) fn sum(block: u64, kind: u8, payload: &[u8]) -> [u8; SUM_BYTES] {
     std::array::from_fn(|i| digest[i])
 }
 
-pub(crate) fn put_header(header: &Header) -> Vec<u8> {
+pub(crate) fn encode_header(header: &Header) -> Vec<u8> {
     let mut out = Vec::new();
     out.extend(header.revision.0.to_le_bytes());
     out.extend(header.n_keys.to_le_bytes());
@@ -50,7 +51,7 @@ pub(crate) fn put_header(header: &Header) -> Vec<u8> {
     out
 }
 
-pub(crate) fn take_header(payload: &[u8]) -> Option<Header> {
+pub(crate) fn decode_header(payload: &[u8]) -> Option<Header> {
     let mut input = Input(payload);
     let header = Header {
         revision: Revision(input.i64()?),
@@ -62,23 +63,23 @@ pub(crate) fn take_header(payload: &[u8]) -> Option<Header> {
     input.0.is_empty().then_some(header)
 }
 
-/// Leases are not part of a backup: a row has a time of its own, or lives for ever.
-pub(crate) fn put_record(out: &mut Vec<u8>, row: &Row) {
+/// Appends a record. Leases are not backed up, so a row either has a TTL or never expires.
+pub(crate) fn encode_record(out: &mut Vec<u8>, row: &Row) {
     put_bytes(out, row.key.as_bytes());
     put_bytes(out, &row.value);
     out.extend(row.created.0.to_le_bytes());
     out.extend(row.revision.0.to_le_bytes());
-    out.extend(row.life.ttl_secs().to_le_bytes());
+    out.extend(row.lifetime.ttl_secs().to_le_bytes());
 }
 
-pub(crate) fn take_records(payload: &[u8]) -> Option<Vec<Row>> {
+pub(crate) fn decode_records(payload: &[u8]) -> Option<Vec<Row>> {
     let mut input = Input(payload);
     let mut rows = Vec::new();
     while !input.0.is_empty() {
         let key = Arc::from(input.text(KEY_BYTES_MAX)?);
         let value = Bytes::copy_from_slice(input.bytes(VALUE_BYTES_MAX)?);
         let (created, revision) = (Revision(input.i64()?), Revision(input.i64()?));
-        rows.push(Row { key, value, revision, created, life: Life::secs(input.u32()?) });
+        rows.push(Row { key, value, revision, created, lifetime: Lifetime::secs(input.u32()?) });
     }
     Some(rows)
 }

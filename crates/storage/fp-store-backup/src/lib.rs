@@ -1,9 +1,12 @@
-//! The backup format: the live keys of a store at one revision, in one checksummed file.
+//! The backup format: all live keys of a store at one revision, in a single checksummed file.
 //! `docs/guide/backup.md` describes it byte by byte.
 //!
-//! Invariants: a byte that changed anywhere is found; a file is whole or is not there under its
-//! name; a record stands alone, and the header says which keys were selected.
-//! Deliberately absent: where the keys come from and where they go; what a key means; history.
+//! Invariants:
+//! - A change to any byte is detected.
+//! - A file only appears under its final name once it is complete.
+//! - Each record is self-contained, and the header records which keys were selected.
+//!
+//! Out of scope: accessing stores, the meaning of keys, and history.
 
 mod file;
 mod format;
@@ -13,55 +16,57 @@ mod write;
 use fp_base::Revision;
 
 pub use file::BackupFile;
-pub use read::{Found, Reader, check};
-pub use write::Writer;
+pub use read::{BackupReader, CheckReport, check};
+pub use write::BackupWriter;
 
-/// The version that is written, and the newest that is read.
+/// The format version that this crate writes, and the newest it can read.
 pub const VERSION: u32 = 1;
 
-/// What a backup holds.
+/// Describes the contents of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The kind of store it was taken from: `sqlite`, `postgres`.
+    /// The kind of store that was backed up, such as `sqlite` or `postgres`.
     pub source: String,
-    /// The keys are those that lived at this revision.
+    /// The revision at which the keys were read.
     pub revision: Revision,
-    /// How many there are.
     pub n_keys: u64,
-    /// Only keys that begin with this were selected; empty is all.
+    /// The prefix that selected the keys. Empty for a full backup.
     pub prefix: String,
-    /// When it was taken, in seconds since 1970.
+    /// The time of the backup, in seconds since the Unix epoch.
     pub taken_secs: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("it is not a backup of Ferroplane")]
-    Foreign,
-    #[error("it has format version {0}, and this program reads up to {VERSION}: use a newer one")]
-    Newer(u32),
-    #[error("it ends at byte {at}, before its trailer: it is not complete")]
+    #[error("not a Ferroplane backup")]
+    NotABackup,
+    #[error(
+        "the backup has format version {0}, but this binary only supports up to {VERSION}: use \
+         a newer binary"
+    )]
+    UnsupportedVersion(u32),
+    #[error("the backup is truncated at byte {at}")]
     Truncated { at: u64 },
-    #[error("{place}: {what}")]
-    Damaged { place: Place, what: String },
-    #[error("the keys given are not those announced: {0}")]
-    Given(String),
+    #[error("{position}: {reason}")]
+    Damaged { position: BlockPosition, reason: String },
+    #[error("the keys do not match the header: {0}")]
+    InvalidInput(String),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
-/// Where in a file.
+/// The position of a block in a backup file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
-    /// Blocks are counted from the header's, which is 0.
+pub struct BlockPosition {
+    /// The block number. The header is block 0.
     pub block: u64,
-    /// Where the block begins.
-    pub at: u64,
+    /// The byte offset of the block.
+    pub offset: u64,
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for BlockPosition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "block {} at byte {}", self.block, self.at)
+        write!(f, "block {} at byte {}", self.block, self.offset)
     }
 }
 

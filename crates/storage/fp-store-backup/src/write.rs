@@ -1,56 +1,58 @@
-//! Writing a backup, as it comes.
+//! Writes a backup as a stream.
 
 use std::io::Write;
 
 use fp_store::{Key, Row};
 use sha2::{Digest, Sha256};
 
-use crate::format::{BLOCK_BYTES, HEADER, MAGIC, RECORDS, TRAILER, put_header, put_record, sum};
+use crate::format::{
+    BLOCK_BYTES, HEADER, MAGIC, RECORDS, TRAILER, checksum, encode_header, encode_record,
+};
 use crate::{Error, Header, VERSION};
 
-/// Writes the header at once, records in blocks, and the trailer at the end.
-pub struct Writer<W> {
+/// Writes the header on creation, then the records in blocks, and finally the trailer.
+pub struct BackupWriter<W> {
     out: W,
     header: Header,
     block: Vec<u8>,
     n_blocks: u64,
     n_keys: u64,
-    last: Option<Key>,
+    last_key: Option<Key>,
     hash: Sha256,
     n_bytes: u64,
 }
 
-impl<W: Write> Writer<W> {
+impl<W: Write> BackupWriter<W> {
     pub fn new(out: W, header: Header) -> Result<Self, Error> {
-        let payload = put_header(&header);
+        let payload = encode_header(&header);
         let (block, hash) = (Vec::new(), Sha256::new());
         let mut writer =
-            Self { out, header, block, n_blocks: 0, n_keys: 0, last: None, hash, n_bytes: 0 };
+            Self { out, header, block, n_blocks: 0, n_keys: 0, last_key: None, hash, n_bytes: 0 };
         writer.put(format!("{MAGIC}{VERSION}\n").as_bytes())?;
         writer.put_block(HEADER, &payload)?;
         Ok(writer)
     }
 
-    /// Rows come in the order of their keys.
+    /// Appends a row. Rows must be pushed in key order.
     pub fn push(&mut self, row: &Row) -> Result<(), Error> {
-        if self.last.as_ref().is_some_and(|last| *last >= row.key) {
-            return Err(Error::Given(format!("{} is out of order", row.key)));
+        if self.last_key.as_ref().is_some_and(|last_key| *last_key >= row.key) {
+            return Err(Error::InvalidInput(format!("{} is out of order", row.key)));
         }
         if !row.key.starts_with(&self.header.prefix) || row.revision > self.header.revision {
-            return Err(Error::Given(format!("{} was not selected", row.key)));
+            return Err(Error::InvalidInput(format!("{} was not selected", row.key)));
         }
-        self.last = Some(row.key.clone());
+        self.last_key = Some(row.key.clone());
         self.n_keys += 1;
-        put_record(&mut self.block, row);
+        encode_record(&mut self.block, row);
         if self.block.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
-    /// Writes the trailer. Returns what was written into, and how many bytes.
+    /// Writes the trailer. Returns the underlying writer and the total number of bytes written.
     pub fn finish(mut self) -> Result<(W, u64), Error> {
         self.flush()?;
-        let (given, announced) = (self.n_keys, self.header.n_keys);
-        if given != announced {
-            return Err(Error::Given(format!("{given} keys instead of {announced}")));
+        let (given, declared) = (self.n_keys, self.header.n_keys);
+        if given != declared {
+            return Err(Error::InvalidInput(format!("{given} keys instead of {declared}")));
         }
         let mut payload = Vec::new();
         payload.extend(self.n_keys.to_le_bytes());
@@ -70,7 +72,7 @@ impl<W: Write> Writer<W> {
         self.put(&[kind])?;
         self.put(&(payload.len() as u32).to_le_bytes())?;
         self.put(payload)?;
-        self.put(&sum(self.n_blocks, kind, payload))?;
+        self.put(&checksum(self.n_blocks, kind, payload))?;
         self.n_blocks += 1;
         Ok(())
     }

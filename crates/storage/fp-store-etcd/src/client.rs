@@ -1,10 +1,12 @@
-//! One connection to one of the servers, and calls over it.
+//! A gRPC client that keeps one connection to one of the etcd servers.
 //!
-//! Invariants: at any time one connection serves all calls and watches; when it fails the next
-//! server is dialled, by one caller for all who wait; a call says whether its request was sent.
-//! A stream that nobody reads stops at its own window: the connection's is out of its reach.
+//! Invariants:
+//! - All calls and watches share the connection. When it fails, one caller dials the next server on
+//!   behalf of all waiting callers.
+//! - The error of a call shows whether the request was sent.
+//! - An unread stream can only fill its own flow-control window, never the connection's.
 
-mod answers;
+mod responses;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,70 +34,70 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use self::answers::{Answers, unspoken};
-use crate::fault::{Fault, code};
+use self::responses::{Responses, connection_lost};
+use crate::call_error::{CallError, code};
 use crate::servers::{Endpoint, Servers};
 use crate::tls::{self, H2};
 
 pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
 
-/// How long one server is dialled.
-const DIAL_PATIENCE: Duration = Duration::from_secs(3);
-/// How long an answer is waited for: etcd itself gives up after 7 s, and says so.
-const CALL_PATIENCE: Duration = Duration::from_secs(8);
-/// A peer that is silent is asked for a sign of life; etcd takes more than one in 5 s for an
-/// attack.
+/// The timeout for connecting to one server.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout for a response. It is longer than etcd's own 7 s timeout, so that we get etcd's
+/// error.
+const CALL_TIMEOUT: Duration = Duration::from_secs(8);
+/// How often to ping a silent server. etcd treats more than one ping in 5 s as an attack.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
-const KEEP_ALIVE_PATIENCE: Duration = Duration::from_secs(5);
-/// What a stream may have under way that is not read yet.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum amount of unread data per stream.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// HTTP/2's most: streams that stand still must not stop the others.
+/// The HTTP/2 maximum, so that stalled streams cannot block the others.
 const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
-/// Requests of a stream that wait to be sent.
+/// The maximum number of queued requests per stream.
 const REQUESTS_MAX: usize = 4;
 
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
-/// A watch on a member that is cut off from the others is ended by it, rather than silent.
+/// Makes a partitioned member close its watches instead of leaving them silent.
 const REQUIRE_LEADER: HeaderName = HeaderName::from_static("hasleader");
 
 pub(crate) struct Client {
     servers: Servers,
     tls: Option<TlsConnector>,
-    current: Mutex<Current>,
-    /// Held by whoever dials.
+    current: Mutex<ConnectionState>,
+    /// Held while dialling.
     dialling: Semaphore,
 }
 
 #[derive(Default)]
-struct Current {
+struct ConnectionState {
     channel: Option<Channel>,
-    /// The server that is dialled next.
+    /// The index of the server to dial next.
     next: usize,
-    /// How dialling ended when it last failed.
-    failed: Option<(Instant, Fault)>,
+    /// The time and error of the last failed attempt to dial.
+    last_failure: Option<(Instant, CallError)>,
     n_dialled: u64,
     closed: bool,
 }
 
-/// A connection.
+/// An HTTP/2 connection to a server.
 #[derive(Clone)]
 struct Channel {
     number: u64,
     sender: SendRequest<Body>,
     base: Arc<str>,
-    _task: Arc<Task>,
+    _task: Arc<AbortOnDrop>,
 }
 
-struct Task(JoinHandle<()>);
+struct AbortOnDrop(JoinHandle<()>);
 
-impl Drop for Task {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-/// A request: its first message, and those that come later.
+/// A request body: the first message and, for streaming calls, a channel of further messages.
 struct Body {
     first: Option<Bytes>,
     rest: Option<mpsc::Receiver<Bytes>>,
@@ -124,10 +126,10 @@ impl http_body::Body for Body {
     }
 }
 
-/// Answers that come over time. Dropping it ends the call.
+/// A streaming call. Dropping it cancels the call.
 pub(crate) struct Stream {
     requests: mpsc::Sender<Bytes>,
-    answers: Answers,
+    responses: Responses,
     _channel: Channel,
 }
 
@@ -142,99 +144,100 @@ impl Client {
         &self.servers
     }
 
-    /// Ends the connection; what is under way on it fails.
+    /// Closes the connection. Calls in flight fail.
     pub(crate) fn close(&self) {
         let mut current = self.current.lock();
         current.closed = true;
         current.channel = None;
     }
 
-    /// A call that reads. It is made again when the answer did not come, or a leader was missing.
+    /// Makes a read-only call. Retries once if there was no response or the cluster had no leader.
     pub(crate) async fn read<A: Message + Default>(
         &self,
         path: &'static str,
         request: &impl Message,
-    ) -> Result<A, Fault> {
+    ) -> Result<A, CallError> {
         match self.call(path, request).await {
-            Err(Fault::Lost(_) | Fault::Refused { code: code::UNAVAILABLE, .. }) => {
+            Err(CallError::NoResponse(_) | CallError::Rejected { code: code::UNAVAILABLE, .. }) => {
                 self.call(path, request).await
             }
             other => other,
         }
     }
 
-    /// A call with one answer. `path` is `/package.Service/Method`.
+    /// Makes a unary call. `path` is `/package.Service/Method`.
     pub(crate) async fn call<A: Message + Default>(
         &self,
         path: &'static str,
         request: &impl Message,
-    ) -> Result<A, Fault> {
+    ) -> Result<A, CallError> {
         let channel = self.channel().await?;
         let body = Body { first: Some(frame(request)), rest: None };
-        let answered = async {
+        let exchange = async {
             let response = send(&channel, path, body).await?;
-            let mut answers = Answers::of(response)?;
-            let answer = answers.next::<A>().await?;
-            let answer = answer.ok_or_else(|| Fault::Lost("the answer holds no message".into()))?;
-            // The trailers say whether it was one.
-            answers.end().await?;
-            Ok(answer)
+            let mut responses = Responses::new(response)?;
+            let message = responses.next::<A>().await?;
+            let message = message
+                .ok_or_else(|| CallError::NoResponse("the response contains no message".into()))?;
+            // The call has only succeeded if the trailers confirm it.
+            responses.finish().await?;
+            Ok(message)
         };
-        let result = match timeout(CALL_PATIENCE, answered).await {
+        let result = match timeout(CALL_TIMEOUT, exchange).await {
             Ok(result) => result,
-            Err(_) => Err(silent()),
+            Err(_) => Err(timeout_error()),
         };
-        if let Err(fault) = &result
-            && fault.passes()
+        if let Err(error) = &result
+            && error.is_transient()
         {
-            self.forget(&channel);
+            self.discard(&channel);
         }
         result
     }
 
-    /// A call whose answers come over time, begun with one request.
+    /// Starts a streaming call with `request` as its first message.
     pub(crate) async fn stream(
         &self,
         path: &'static str,
         request: &impl Message,
-    ) -> Result<Stream, Fault> {
+    ) -> Result<Stream, CallError> {
         let channel = self.channel().await?;
         let (requests, rest) = mpsc::channel(REQUESTS_MAX);
         let body = Body { first: Some(frame(request)), rest: Some(rest) };
-        let begun = match timeout(CALL_PATIENCE, send(&channel, path, body)).await {
-            Ok(response) => response.and_then(Answers::of),
-            Err(_) => Err(silent()),
+        let started = match timeout(CALL_TIMEOUT, send(&channel, path, body)).await {
+            Ok(response) => response.and_then(Responses::new),
+            Err(_) => Err(timeout_error()),
         };
-        match begun {
-            Ok(answers) => Ok(Stream { requests, answers, _channel: channel }),
-            Err(fault) => {
-                if fault.passes() {
-                    self.forget(&channel);
+        match started {
+            Ok(responses) => Ok(Stream { requests, responses, _channel: channel }),
+            Err(error) => {
+                if error.is_transient() {
+                    self.discard(&channel);
                 }
-                Err(fault)
+                Err(error)
             }
         }
     }
 
-    /// The connection, made when there is none.
-    async fn channel(&self) -> Result<Channel, Fault> {
-        let asked = Instant::now();
+    /// Returns the current connection, dialling if there is none.
+    async fn channel(&self) -> Result<Channel, CallError> {
+        let requested_at = Instant::now();
         if let Some(ready) = self.ready(None)? {
             return Ok(ready);
         }
-        let _turn = self.dialling.acquire().await.expect("it is never closed");
-        // Another caller may have dialled meanwhile, and its failure is ours too.
-        if let Some(ready) = self.ready(Some(asked))? {
+        let _permit = self.dialling.acquire().await.expect("the semaphore is never closed");
+        // Another caller may have dialled in the meantime. Use its result, even if it failed.
+        if let Some(ready) = self.ready(Some(requested_at))? {
             return Ok(ready);
         }
         let first = self.current.lock().next;
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         for n in 0..self.servers.endpoints.len() {
             let at = (first + n) % self.servers.endpoints.len();
             let endpoint = &self.servers.endpoints[at];
-            let dialled = match timeout(DIAL_PATIENCE, self.dial(endpoint)).await {
+            let dialled = match timeout(DIAL_TIMEOUT, self.dial(endpoint)).await {
                 Ok(dialled) => dialled,
-                Err(_) => Err((format!("no answer in {} s", DIAL_PATIENCE.as_secs()), false)),
+                Err(_) => Err((format!("no response within {} s", DIAL_TIMEOUT.as_secs()), false)),
             };
             let mut current = self.current.lock();
             match dialled {
@@ -248,40 +251,42 @@ impl Client {
                     };
                     current.next = at;
                     if current.closed {
-                        return Err(closed());
+                        return Err(closed_error());
                     }
                     current.channel = Some(channel.clone());
                     return Ok(channel);
                 }
-                Err((why, for_good)) => faults.push((format!("{endpoint}: {why}"), for_good)),
+                Err((reason, permanent)) => {
+                    errors.push((format!("{endpoint}: {reason}"), permanent))
+                }
             }
         }
-        let for_good = faults.iter().all(|(_, for_good)| *for_good);
-        let what = faults.into_iter().map(|(what, _)| what).collect::<Vec<_>>().join("; ");
-        let fault = Fault::Unreachable { what, for_good };
-        self.current.lock().failed = Some((Instant::now(), fault.clone()));
-        Err(fault)
+        let permanent = errors.iter().all(|(_, permanent)| *permanent);
+        let message = errors.into_iter().map(|(message, _)| message).collect::<Vec<_>>().join("; ");
+        let error = CallError::Unreachable { message, permanent };
+        self.current.lock().last_failure = Some((Instant::now(), error.clone()));
+        Err(error)
     }
 
-    fn ready(&self, failed_since: Option<Instant>) -> Result<Option<Channel>, Fault> {
+    fn ready(&self, failed_since: Option<Instant>) -> Result<Option<Channel>, CallError> {
         let mut current = self.current.lock();
         if current.closed {
-            return Err(closed());
+            return Err(closed_error());
         }
         if current.channel.as_ref().is_some_and(|channel| channel.sender.is_closed()) {
             current.channel = None;
         }
-        if let (Some(since), Some((at, fault))) = (failed_since, &current.failed)
+        if let (Some(since), Some((at, error))) = (failed_since, &current.last_failure)
             && current.channel.is_none()
             && *at >= since
         {
-            return Err(fault.clone());
+            return Err(error.clone());
         }
         Ok(current.channel.clone())
     }
 
-    /// The next call uses another connection, to the next server.
-    fn forget(&self, channel: &Channel) {
+    /// Discards `channel` so that the next call connects to the next server.
+    fn discard(&self, channel: &Channel) {
         let mut current = self.current.lock();
         if current.channel.as_ref().is_some_and(|known| known.number == channel.number) {
             current.channel = None;
@@ -289,18 +294,21 @@ impl Client {
         }
     }
 
-    /// The error says whether it is for good.
-    async fn dial(&self, endpoint: &Endpoint) -> Result<(SendRequest<Body>, Task), (String, bool)> {
-        let passing = |e: std::io::Error| (e.to_string(), false);
+    /// Connects to `endpoint`. On failure, returns a message and whether the failure is permanent.
+    async fn dial(
+        &self,
+        endpoint: &Endpoint,
+    ) -> Result<(SendRequest<Body>, AbortOnDrop), (String, bool)> {
+        let transient = |e: std::io::Error| (e.to_string(), false);
         let io: Box<dyn Io> = match endpoint {
-            Endpoint::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(passing)?),
+            Endpoint::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(transient)?),
             Endpoint::Tcp { host, port, tls } => {
-                let stream = TcpStream::connect((&**host, *port)).await.map_err(passing)?;
-                // A write waits for its answer: nothing is gained by waiting for more of it.
-                stream.set_nodelay(true).map_err(passing)?;
+                let stream = TcpStream::connect((&**host, *port)).await.map_err(transient)?;
+                // Callers wait for each response, so Nagle's algorithm would only add latency.
+                stream.set_nodelay(true).map_err(transient)?;
                 match self.tls.as_ref().filter(|_| *tls) {
                     None => Box::new(stream),
-                    Some(connector) => Box::new(encrypt(connector, host, stream).await?),
+                    Some(connector) => Box::new(tls_handshake(connector, host, stream).await?),
                 }
             }
         };
@@ -309,15 +317,15 @@ impl Client {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
-            .keep_alive_timeout(KEEP_ALIVE_PATIENCE)
+            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .handshake(TokioIo::new(io));
         let (sender, connection) = handshake.await.map_err(|e| (error_chain(&e), false))?;
         let task = tokio::spawn(async move {
             if let Err(error) = connection.await {
-                tracing::debug!(error = error_chain(&error), "connection to etcd");
+                tracing::debug!(error = error_chain(&error), "connection to etcd failed");
             }
         });
-        Ok((sender, Task(task)))
+        Ok((sender, AbortOnDrop(task)))
     }
 }
 
@@ -325,71 +333,79 @@ trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-async fn encrypt(
+async fn tls_handshake(
     connector: &TlsConnector,
     host: &str,
     stream: TcpStream,
 ) -> Result<TlsStream<TcpStream>, (String, bool)> {
     let name = ServerName::try_from(host.to_owned())
-        .map_err(|_| (format!("{host:?} is no name of a certificate"), true))?;
+        .map_err(|_| (format!("{host:?} is not a valid TLS server name"), true))?;
     let stream = connector.connect(name, stream).await.map_err(|e| {
-        let of_tls = e.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
-        // What the two say to each other about certificates will be the same next time.
-        (format!("TLS: {e}"), of_tls.is_some())
+        let tls_error = e.get_ref().and_then(|e| e.downcast_ref::<rustls::Error>());
+        // TLS errors, such as an untrusted certificate, would recur on every attempt.
+        (format!("TLS: {e}"), tls_error.is_some())
     })?;
     match stream.get_ref().1.alpn_protocol() {
         Some(H2) => Ok(stream),
-        _ => Err(("it does not speak gRPC (no HTTP/2)".to_owned(), true)),
+        _ => Err(("the server does not speak gRPC (no HTTP/2)".to_owned(), true)),
     }
 }
 
-fn silent() -> Fault {
-    Fault::Lost(format!("no answer in {} s", CALL_PATIENCE.as_secs()))
+fn timeout_error() -> CallError {
+    CallError::NoResponse(format!("no response within {} s", CALL_TIMEOUT.as_secs()))
 }
 
-fn closed() -> Fault {
-    Fault::Unreachable { what: "it is closed".into(), for_good: true }
+fn closed_error() -> CallError {
+    CallError::Unreachable { message: "the client is closed".into(), permanent: true }
 }
 
 async fn send(
     channel: &Channel,
     path: &'static str,
     body: Body,
-) -> Result<Response<Incoming>, Fault> {
+) -> Result<Response<Incoming>, CallError> {
     let request = Request::post(format!("{}{path}", channel.base))
         .header(CONTENT_TYPE, GRPC)
         .header(TE, "trailers")
         .header(REQUIRE_LEADER, "true")
         .body(body)
-        .expect("the base was parsed, and the path is ours");
+        .expect("the base URL and the path are valid");
     let mut sender = channel.sender.clone();
-    // Not before the server said hello: what is queued until then is not sent either.
+    // Wait until the connection is ready. If that fails, the request has definitely not been sent.
     if let Err(e) = sender.ready().await {
-        return Err(Fault::Unreachable { what: unspoken(&e), for_good: false });
+        return Err(CallError::Unreachable { message: connection_lost(&e), permanent: false });
     }
-    sender.try_send_request(request).await.map_err(|mut refused| {
-        let unsent = refused.take_message().is_some();
-        let what = unspoken(refused.error());
-        if unsent { Fault::Unreachable { what, for_good: false } } else { Fault::Lost(what) }
+    sender.try_send_request(request).await.map_err(|mut failure| {
+        let unsent = failure.take_message().is_some();
+        let message = connection_lost(failure.error());
+        if unsent {
+            CallError::Unreachable { message, permanent: false }
+        } else {
+            CallError::NoResponse(message)
+        }
     })
 }
 
 impl Stream {
-    /// Sends a request, unless so many wait that it is one more of the same.
-    pub(crate) fn ask(&self, request: &impl Message) {
+    /// Queues a request. It is dropped if the queue is full, since callers only repeat the same
+    /// request.
+    pub(crate) fn try_send(&self, request: &impl Message) {
         let _ = self.requests.try_send(frame(request));
     }
 
-    /// The next answer, which is due; `None`: the call has ended well.
-    pub(crate) async fn next_in_time<A: Message + Default>(&mut self) -> Result<Option<A>, Fault> {
-        match timeout(CALL_PATIENCE, self.next()).await {
-            Ok(answer) => answer,
-            Err(_) => Err(silent()),
+    /// Waits up to [`CALL_TIMEOUT`] for the next response. Returns `None` if the call finished
+    /// successfully.
+    pub(crate) async fn next_with_timeout<A: Message + Default>(
+        &mut self,
+    ) -> Result<Option<A>, CallError> {
+        match timeout(CALL_TIMEOUT, self.next()).await {
+            Ok(message) => message,
+            Err(_) => Err(timeout_error()),
         }
     }
 
-    /// See [`Answers::next`].
-    pub(crate) async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, Fault> {
-        self.answers.next().await
+    /// See [`Responses::next`].
+    pub(crate) async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, CallError> {
+        self.responses.next().await
     }
 }

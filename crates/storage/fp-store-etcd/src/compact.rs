@@ -1,4 +1,5 @@
-//! Compaction: what is asked for, where it stands, and in the background as Kubernetes does it.
+//! Compacts etcd on request and, like Kubernetes, in the background. Also finds the current compact
+//! revision.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,21 +7,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_etcd::proto::{
-    Against, Answer, CompactionRequest, Compare, CompareResult, HeaderOnly, PutRequest,
+    CompactionRequest, Compare, CompareOperand, CompareResult, HeaderOnly, OpResponse, PutRequest,
     RangeResponse, Request, RequestOp, TxnRequest, TxnResponse,
 };
 use fp_store::Error;
 use tokio::time::sleep;
 
+use crate::call_error::CallError;
 use crate::client::{RANGE, TXN};
-use crate::fault::Fault;
 use crate::rows;
 use crate::shared::Shared;
 
 const COMPACT: &str = "/etcdserverpb.KV/Compact";
-/// Kubernetes' key: its version is the number of the round, its value the revision compacted to.
+/// The key that Kubernetes uses to coordinate compaction. Its version is the round number, and its
+/// value is the compact revision.
 const COMPACT_KEY: &str = "compact_rev_key";
-/// `Compare.target`.
+/// A value of `Compare.target`.
 const VERSION: i32 = 0;
 
 impl Shared {
@@ -31,121 +33,128 @@ impl Shared {
         let request = CompactionRequest { revision: at.0 };
         match self.client.call::<HeaderOnly>(COMPACT, &request).await {
             Ok(_) => {
-                self.note_compacted(at);
+                self.record_compacted(at);
                 Ok(at)
             }
-            Err(fault) if fault.is_compacted() => {
-                self.note_compacted(at);
+            Err(failure) if failure.is_compacted() => {
+                self.record_compacted(at);
                 self.compacted().await
             }
-            Err(fault) if fault.is_future() => {
-                Err(Error::Future { asked: at, newest: self.head().await? })
+            Err(failure) if failure.is_future() => {
+                Err(Error::Future { requested: at, newest: self.head().await? })
             }
-            // To compact twice does no harm, so what is lost is no more than not done.
-            Err(fault) => Err(fault.of_read()),
+            // Compaction is idempotent, so a lost response can be reported as a plain failure.
+            Err(failure) => Err(failure.into_read_error()),
         }
     }
 
-    fn note_compacted(&self, at: Revision) {
+    fn record_compacted(&self, at: Revision) {
         let mut known = self.compacted.lock();
         *known = at.max(*known);
     }
 
-    /// etcd does not tell its compact revision. It is the first at which a read is served: at or
-    /// after the last that was found, so mostly one read tells. A compaction to revision 1, at
-    /// which etcd is empty, is told by nothing but the refusal of another: who has asked for none
-    /// says zero.
+    /// Returns the compact revision.
+    ///
+    /// etcd does not report it, so this searches for the oldest readable revision. The search
+    /// starts at the previous result, so one read is usually enough. A compaction to revision 1,
+    /// where etcd is still empty, does not affect reads. It only shows when another compaction is
+    /// rejected, so a store that has not attempted one returns zero.
     pub(crate) async fn compacted(&self) -> Result<Revision, Error> {
         loop {
             let known = *self.compacted.lock();
-            if self.is_served(Revision(known.0.max(1))).await? {
+            if self.is_readable(Revision(known.0.max(1))).await? {
                 return Ok(known);
             }
-            let (mut refused, mut served) = (known.max(Revision(1)), self.head().await?);
-            while served.0 - refused.0 > 1 {
-                let middle = Revision(refused.0 + (served.0 - refused.0) / 2);
-                match self.is_served(middle).await? {
-                    true => served = middle,
-                    false => refused = middle,
+            let (mut unreadable, mut readable) = (known.max(Revision(1)), self.head().await?);
+            while readable.0 - unreadable.0 > 1 {
+                let middle = Revision(unreadable.0 + (readable.0 - unreadable.0) / 2);
+                match self.is_readable(middle).await? {
+                    true => readable = middle,
+                    false => unreadable = middle,
                 }
             }
-            self.note_compacted(served);
+            self.record_compacted(readable);
         }
     }
 
-    async fn is_served(&self, at: Revision) -> Result<bool, Error> {
-        let answer = self.client.read::<RangeResponse>(RANGE, &rows::nothing(at)).await;
-        match answer.and_then(|answer| self.seen(answer.header)) {
+    async fn is_readable(&self, at: Revision) -> Result<bool, Error> {
+        let response = self.client.read::<RangeResponse>(RANGE, &rows::empty_read(at)).await;
+        match response.and_then(|response| self.accept_header(response.header)) {
             Ok(_) => Ok(true),
-            Err(fault) if fault.is_compacted() => Ok(false),
-            Err(fault) if fault.is_future() => Ok(true),
-            Err(fault) => Err(fault.of_read()),
+            Err(failure) if failure.is_compacted() => Ok(false),
+            Err(failure) if failure.is_future() => Ok(true),
+            Err(failure) => Err(failure.into_read_error()),
         }
     }
 }
 
-/// What a round of background compaction knows from the one before.
+/// The state carried from one round of background compaction to the next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Round {
     /// The version of the key when it was last seen.
     number: i64,
-    /// The newest revision then: what is compacted to when the next round is ours.
+    /// The head at that time. We compact to it if we win the next round.
     head: Revision,
 }
 
-/// Compacts every `interval` to where the store was a round before. Of those who do so on one
-/// etcd, Kubernetes' API servers among them, one makes each round: the one that moves the key.
+/// Every `interval`, compacts to the head of the previous round. All servers on the same etcd,
+/// including Kubernetes API servers, compete for each round. The one that updates [`COMPACT_KEY`]
+/// wins.
 pub(crate) async fn run(shared: Arc<Shared>, interval: Duration) {
     let mut round = Round::default();
     loop {
         sleep(interval).await;
-        match turn(&shared, round).await {
+        match try_claim_round(&shared, round).await {
             Ok((next, compact_to)) => {
                 round = next;
                 let Some(at) = compact_to else { continue };
                 match shared.compact(at).await {
-                    Ok(at) => tracing::debug!(revision = at.0, "etcd is compacted"),
-                    Err(error) => tracing::warn!(%error, "compact etcd"),
+                    Ok(at) => tracing::debug!(revision = at.0, "compacted etcd"),
+                    Err(error) => tracing::warn!(%error, "cannot compact etcd"),
                 }
             }
-            Err(fault) => tracing::warn!(error = fault.to_string(), "compact etcd"),
+            Err(failure) => tracing::warn!(error = failure.to_string(), "cannot compact etcd"),
         }
     }
 }
 
-/// Takes the round, if no other has: what is known after it, and what is to be compacted to.
-async fn turn(shared: &Shared, round: Round) -> Result<(Round, Option<Revision>), Fault> {
+/// Tries to win this round. Returns the state for the next round, and the revision to compact to if
+/// we won.
+async fn try_claim_round(
+    shared: &Shared,
+    round: Round,
+) -> Result<(Round, Option<Revision>), CallError> {
     let key = Bytes::from_static(COMPACT_KEY.as_bytes());
-    let unmoved = Compare {
+    let unchanged = Compare {
         result: CompareResult::Equal as i32,
         target: VERSION,
         key: key.clone(),
-        against: Some(Against::Version(round.number)),
+        operand: Some(CompareOperand::Version(round.number)),
         range_end: Bytes::new(),
     };
     let value = round.head.to_string().into();
     let put = Request::Put(PutRequest { key, value, ..Default::default() });
-    let get = Request::Range(rows::one(COMPACT_KEY, Revision::ZERO));
+    let get = Request::Range(rows::single_key(COMPACT_KEY, Revision::ZERO));
     let request = TxnRequest {
-        compare: vec![unmoved],
+        compare: vec![unchanged],
         success: vec![RequestOp { request: Some(put) }],
         failure: vec![RequestOp { request: Some(get) }],
     };
-    let answer: TxnResponse = shared.client.call(TXN, &request).await?;
-    let head = shared.seen(answer.header)?;
-    Ok(decide(round, head, &answer))
+    let response: TxnResponse = shared.client.call(TXN, &request).await?;
+    let head = shared.accept_header(response.header)?;
+    Ok(decide(round, head, &response))
 }
 
-fn decide(round: Round, head: Revision, answer: &TxnResponse) -> (Round, Option<Revision>) {
-    if answer.succeeded {
+fn decide(round: Round, head: Revision, response: &TxnResponse) -> (Round, Option<Revision>) {
+    if response.succeeded {
         let compact_to = (round.head > Revision::ZERO).then_some(round.head);
         return (Round { number: round.number + 1, head }, compact_to);
     }
-    let version = |answer: &Answer| match answer {
-        Answer::Range(range) => range.kvs.first().map(|kv| kv.version),
+    let version = |response: &OpResponse| match response {
+        OpResponse::Range(range) => range.kvs.first().map(|kv| kv.version),
         _ => None,
     };
-    let found = answer.responses.first().and_then(|op| op.response.as_ref()).and_then(version);
+    let found = response.responses.first().and_then(|op| op.response.as_ref()).and_then(version);
     (Round { number: found.unwrap_or(0), head }, None)
 }
 
@@ -155,28 +164,29 @@ mod tests {
 
     use super::*;
 
-    /// Two peers on one key, in the order of `turns`: what each compacts to.
+    /// Simulates two peers that compete for the key, and checks the revision that each attempt
+    /// compacts to.
     #[test]
-    fn of_two_peers_one_makes_a_round() {
+    fn only_one_peer_compacts_per_round() {
         let mut version = 0;
         let mut rounds = [Round::default(); 2];
-        let mut done = Vec::new();
+        let mut compactions = Vec::new();
         for (n, peer) in [0, 1, 0, 1, 0, 1, 1, 0].into_iter().enumerate() {
             let head = Revision(100 * (n as i64 + 1));
             let succeeded = rounds[peer].number == version;
-            let mut answer = TxnResponse { succeeded, ..Default::default() };
+            let mut response = TxnResponse { succeeded, ..Default::default() };
             if succeeded {
                 version += 1;
             } else {
                 let kvs = vec![KeyValue { version, ..Default::default() }];
-                let range = Answer::Range(RangeResponse { kvs, ..Default::default() });
-                answer.responses = vec![ResponseOp { response: Some(range) }];
+                let range = OpResponse::Range(RangeResponse { kvs, ..Default::default() });
+                response.responses = vec![ResponseOp { response: Some(range) }];
             }
-            let (round, compact_to) = decide(rounds[peer], head, &answer);
+            let (round, compact_to) = decide(rounds[peer], head, &response);
             rounds[peer] = round;
-            done.push(compact_to.map(|at| at.0));
+            compactions.push(compact_to.map(|at| at.0));
         }
-        // Peer 0 goes first and keeps its rounds until peer 1 is quicker.
-        assert_eq!(done, [None, None, Some(100), None, Some(300), None, Some(600), None]);
+        // Peer 0 wins every round until peer 1 gets there first.
+        assert_eq!(compactions, [None, None, Some(100), None, Some(300), None, Some(600), None]);
     }
 }

@@ -1,6 +1,6 @@
-//! The newest revision: one linearizable read for all who ask at the same time.
+//! Reads the head revision, sharing one linearizable read among concurrent callers.
 //!
-//! Invariant: an answer comes from a read that began after the question.
+//! Invariant: each caller gets the result of a read that started after its call.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,38 +8,39 @@ use fp_base::Revision;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::fault::Fault;
+use crate::call_error::CallError;
 
-pub(crate) struct Heads {
-    /// Orders questions and the beginnings of reads.
+pub(crate) struct HeadReader {
+    /// A logical clock that orders calls and the starts of reads.
     clock: AtomicU64,
-    /// Held by whoever reads.
-    turn: Semaphore,
-    /// When the last read began, and its answer.
-    last: Mutex<Option<(u64, Result<Revision, Fault>)>>,
+    /// Held during a read.
+    lock: Semaphore,
+    /// The start time and result of the last read.
+    last: Mutex<Option<(u64, Result<Revision, CallError>)>>,
 }
 
-impl Heads {
+impl HeadReader {
     pub(crate) fn new() -> Self {
-        Self { clock: AtomicU64::new(0), turn: Semaphore::new(1), last: Mutex::new(None) }
+        Self { clock: AtomicU64::new(0), lock: Semaphore::new(1), last: Mutex::new(None) }
     }
 
-    /// `read` does nothing before it is polled.
+    /// Returns the head, running `read` unless a recent enough result is available. `read` must not
+    /// start before it is polled.
     pub(crate) async fn newest(
         &self,
-        read: impl Future<Output = Result<Revision, Fault>>,
-    ) -> Result<Revision, Fault> {
-        let asked = self.clock.fetch_add(1, Ordering::Relaxed);
-        let _turn = self.turn.acquire().await.expect("it is never closed");
-        if let Some((begun, answer)) = &*self.last.lock()
-            && *begun > asked
+        read: impl Future<Output = Result<Revision, CallError>>,
+    ) -> Result<Revision, CallError> {
+        let called_at = self.clock.fetch_add(1, Ordering::Relaxed);
+        let _permit = self.lock.acquire().await.expect("the semaphore is never closed");
+        if let Some((started_at, result)) = &*self.last.lock()
+            && *started_at > called_at
         {
-            return answer.clone();
+            return result.clone();
         }
-        let begun = self.clock.fetch_add(1, Ordering::Relaxed);
-        let answer = read.await;
-        *self.last.lock() = Some((begun, answer.clone()));
-        answer
+        let started_at = self.clock.fetch_add(1, Ordering::Relaxed);
+        let result = read.await;
+        *self.last.lock() = Some((started_at, result.clone()));
+        result
     }
 }
 
@@ -51,39 +52,39 @@ mod tests {
 
     use super::*;
 
-    /// Those who come while a read is under way share the next one, and no older one.
+    /// Callers that arrive during a read share the next read. They never get an older result.
     #[tokio::test]
-    async fn askers_share_the_next_read() {
-        const ASKERS: usize = 20;
-        let heads = Arc::new(Heads::new());
+    async fn concurrent_callers_share_next_read() {
+        const CALLERS: usize = 20;
+        let heads = Arc::new(HeadReader::new());
         let n_reads = Arc::new(AtomicU64::new(0));
-        let go = Arc::new(Notify::new());
-        let ask = |waits: bool| {
-            let (heads, n_reads, go) = (heads.clone(), n_reads.clone(), go.clone());
+        let proceed = Arc::new(Notify::new());
+        let spawn_caller = |waits: bool| {
+            let (heads, n_reads, proceed) = (heads.clone(), n_reads.clone(), proceed.clone());
             tokio::spawn(async move {
                 let read = async {
                     let n = n_reads.fetch_add(1, Ordering::Relaxed) + 1;
                     if waits {
-                        go.notified().await;
+                        proceed.notified().await;
                     }
                     Ok(Revision(n as i64))
                 };
                 heads.newest(read).await.expect("a revision").0
             })
         };
-        let first = ask(true);
+        let first = spawn_caller(true);
         while n_reads.load(Ordering::Relaxed) == 0 {
             tokio::task::yield_now().await;
         }
-        let others: Vec<_> = (0..ASKERS).map(|_| ask(false)).collect();
-        while heads.clock.load(Ordering::Relaxed) < 2 + ASKERS as u64 {
+        let others: Vec<_> = (0..CALLERS).map(|_| spawn_caller(false)).collect();
+        while heads.clock.load(Ordering::Relaxed) < 2 + CALLERS as u64 {
             tokio::task::yield_now().await;
         }
-        go.notify_one();
-        assert_eq!(first.await.expect("it ends"), 1);
+        proceed.notify_one();
+        assert_eq!(first.await.expect("join the task"), 1);
         for other in others {
-            assert_eq!(other.await.expect("it ends"), 2);
+            assert_eq!(other.await.expect("join the task"), 2);
         }
-        assert_eq!(ask(false).await.expect("it ends"), 3);
+        assert_eq!(spawn_caller(false).await.expect("join the task"), 3);
     }
 }

@@ -1,8 +1,10 @@
-//! Time to live: a lease for the keys of one TTL that are written within a short time.
+//! Implements per-key TTLs with etcd leases. Keys that have the same TTL and are written close
+//! together share a lease.
 //!
-//! As in Kubernetes (`storage/etcd3/lease_manager.go`) a lease is granted for a little longer than
-//! asked, and reused while what is left of it is not less than asked: a key lives at least its
-//! TTL, and at most 5 % or a minute longer. A lease's id holds the TTL that was asked for.
+//! As in Kubernetes (`storage/etcd3/lease_manager.go`), a lease is granted for slightly longer than
+//! the TTL and is reused while its remaining time covers the TTL. A key therefore lives for at
+//! least its TTL, plus at most 5% or one minute, whichever is less. The lease id encodes the
+//! requested TTL.
 
 pub(crate) mod named;
 
@@ -10,38 +12,38 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use fp_etcd::proto::{LeaseGrantRequest, LeaseGrantResponse};
-use fp_store::{LeaseId, Life};
+use fp_store::{LeaseId, Lifetime};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use crate::call_error::{CallError, code};
 use crate::client::Client;
-use crate::fault::{Fault, code};
 
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
-/// How much longer a lease is granted than asked, at most.
+/// The maximum time added to the requested TTL.
 const EXTRA_SECS_MAX: u32 = 60;
-/// A twentieth, that is 5 %.
+/// Divides the TTL to give the added time (5%).
 const EXTRA_DIVISOR: u32 = 20;
-/// Keys of one lease: etcd deletes them in one transaction.
+/// The maximum number of keys per lease, because etcd deletes them all in one transaction.
 const KEYS_MAX: u32 = 1000;
-/// TTLs whose lease is remembered; beyond it all are forgotten.
+/// The maximum number of cached leases, one per TTL. The cache is cleared when it is full.
 const TTLS_MAX: usize = 64;
-/// The beginning of the ids of our leases, 15 bits; then come 16 random bits and the TTL.
+/// The top 15 bits of a TTL lease's id. They are followed by 16 random bits and the TTL.
 const TAG: i64 = 0x4650;
-/// How often an id is drawn that is taken.
-const DRAWS_MAX: usize = 8;
+/// The maximum number of attempts to pick an unused random id.
+const ID_ATTEMPTS_MAX: usize = 8;
 
-pub(crate) struct Leases {
+pub(crate) struct TtlLeases {
     by_ttl: Mutex<HashMap<u32, Lease>>,
-    /// Held by whoever is granted one.
+    /// Held while requesting a new lease.
     granting: Semaphore,
 }
 
 #[derive(Clone, Copy)]
 struct Lease {
     id: i64,
-    /// It ends no sooner.
+    /// The earliest time at which the lease can expire.
     until: Instant,
     n_keys: u32,
 }
@@ -53,24 +55,24 @@ impl Lease {
     }
 }
 
-impl Leases {
+impl TtlLeases {
     pub(crate) fn new() -> Self {
         Self { by_ttl: Mutex::default(), granting: Semaphore::new(1) }
     }
 
-    /// A lease for one more key.
-    pub(crate) async fn of(&self, client: &Client, ttl_secs: u32) -> Result<i64, Fault> {
+    /// Returns a lease for one more key with this TTL, requesting a new lease if necessary.
+    pub(crate) async fn acquire(&self, client: &Client, ttl_secs: u32) -> Result<i64, CallError> {
         if let Some(id) = self.reuse(ttl_secs) {
             return Ok(id);
         }
-        let _turn = self.granting.acquire().await.expect("it is never closed");
+        let _permit = self.granting.acquire().await.expect("the semaphore is never closed");
         if let Some(id) = self.reuse(ttl_secs) {
             return Ok(id);
         }
         let granted_secs = ttl_secs.saturating_add(extra_secs(ttl_secs));
-        // Counted from before the request: the lease begins later.
+        // Measure from before the request, so that the real expiry can only be later.
         let until = Instant::now() + Duration::from_secs(granted_secs.into());
-        for _ in 0..DRAWS_MAX {
+        for _ in 0..ID_ATTEMPTS_MAX {
             let id = new_id(ttl_secs);
             let request = LeaseGrantRequest { ttl: granted_secs.into(), id };
             match client.call::<LeaseGrantResponse>(GRANT, &request).await {
@@ -82,11 +84,14 @@ impl Leases {
                     by_ttl.insert(ttl_secs, Lease { id, until, n_keys: 1 });
                     return Ok(id);
                 }
-                Err(fault) if already_exists(&fault) => {}
-                Err(fault) => return Err(fault),
+                Err(error) if already_exists(&error) => {}
+                Err(error) => return Err(error),
             }
         }
-        Err(Fault::Unreachable { what: "no free lease id was found".into(), for_good: false })
+        Err(CallError::Unreachable {
+            message: "cannot find an unused lease id".into(),
+            permanent: false,
+        })
     }
 
     fn reuse(&self, ttl_secs: u32) -> Option<i64> {
@@ -99,8 +104,8 @@ impl Leases {
         Some(lease.id)
     }
 
-    /// A lease is gone before its time: somebody has revoked it.
-    pub(crate) fn forget(&self) {
+    /// Clears the cache. Called when a cached lease turns out to have been revoked.
+    pub(crate) fn clear(&self) {
         self.by_ttl.lock().clear();
     }
 }
@@ -113,21 +118,21 @@ fn new_id(ttl_secs: u32) -> i64 {
     TAG << 48 | i64::from(fastrand::u16(..)) << 32 | i64::from(ttl_secs)
 }
 
-fn already_exists(fault: &Fault) -> bool {
-    fault.is(code::FAILED_PRECONDITION, "already exists")
+fn already_exists(error: &CallError) -> bool {
+    error.has_status(code::FAILED_PRECONDITION, "already exists")
 }
 
-/// A lease of keys that have a TTL of their own.
-fn is_of_ttl(id: LeaseId) -> bool {
+/// Returns whether `id` is one of the shared leases that implement per-key TTLs.
+fn is_ttl_lease(id: LeaseId) -> bool {
     id >> 48 == TAG
 }
 
-/// How long a key with this lease lives.
-pub(crate) fn life(id: LeaseId) -> Life {
+/// Returns the lifetime of a key that is attached to lease `id`.
+pub(crate) fn lifetime(id: LeaseId) -> Lifetime {
     match id {
-        0 => Life::Forever,
-        id if is_of_ttl(id) => Life::secs((id & 0xffff_ffff) as u32),
-        id => Life::Lease(id),
+        0 => Lifetime::Forever,
+        id if is_ttl_lease(id) => Lifetime::secs((id & 0xffff_ffff) as u32),
+        id => Lifetime::Lease(id),
     }
 }
 
@@ -136,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_lives_at_least_its_ttl_and_little_longer() {
+    fn keys_expire_shortly_after_their_ttl() {
         for ttl_secs in [1, 5, 19, 20, 100, 3600, 86_400, u32::MAX] {
             let now = Instant::now();
             let granted = u64::from(ttl_secs) + u64::from(extra_secs(ttl_secs));
@@ -153,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn ids_tell_the_ttl() {
+    fn ids_encode_the_ttl() {
         for ttl_secs in [1, 3600, u32::MAX] {
             let id = new_id(ttl_secs);
             assert!(id > 0);
-            assert_eq!(life(id), Life::secs(ttl_secs));
+            assert_eq!(lifetime(id), Lifetime::secs(ttl_secs));
         }
-        assert_eq!(life(0), Life::Forever);
-        let others = 7_587_862_094_217_383_174;
-        assert_eq!(life(others), Life::Lease(others));
+        assert_eq!(lifetime(0), Lifetime::Forever);
+        let foreign_id = 7_587_862_094_217_383_174;
+        assert_eq!(lifetime(foreign_id), Lifetime::Lease(foreign_id));
     }
 }

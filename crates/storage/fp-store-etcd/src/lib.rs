@@ -1,15 +1,22 @@
-//! The store on an etcd: linearizable reads, guarded transactions, watches that resume, leases.
+//! A store backed by etcd, with linearizable reads, guarded transactions, resumable watches and
+//! leases.
 //!
-//! Invariants: the revision is etcd's, so all writes of one transaction share it, and so do keys
-//! that one lease takes with it; nothing is kept here that etcd has not acknowledged; a write whose
-//! answer did not come is `Unknown`; the answers of another cluster are errors.
-//! Deliberately absent: what a key means; a cache; kine behind an etcd address (it is refused: a
-//! guard needs two keys in one transaction). A `ferroplane store` is refused too: its database is
-//! the store. Only tests open one, to see the gRPC endpoint through this store.
+//! Invariants:
+//! - Revisions come from etcd. All writes of a transaction share one revision, and so do the
+//!   deletes when a lease expires.
+//! - This crate holds no data that etcd has not acknowledged.
+//! - A write that gets no response fails with `Unknown`.
+//! - A response from a different cluster is an error.
+//!
+//! kine is rejected as a server, because guards need transactions over two keys. So is `ferroplane
+//! store`, whose database should be used directly. Only tests connect to it, to exercise its gRPC
+//! endpoint.
+//!
+//! Out of scope: caching and the meaning of keys.
 
+mod call_error;
 mod client;
 mod compact;
-mod fault;
 mod heads;
 mod lease;
 mod open;
@@ -34,66 +41,67 @@ use parking_lot::Mutex;
 use tokio::sync::watch as channel;
 use tokio::task::JoinHandle;
 
+use crate::call_error::CallError;
 use crate::client::Client;
-use crate::fault::Fault;
-use crate::heads::Heads;
-use crate::lease::Leases;
-use crate::open::Wanted;
+use crate::heads::HeadReader;
+use crate::lease::TtlLeases;
+use crate::open::ServerKind;
 use crate::shared::Shared;
 use crate::watch::EtcdWatcher;
 
 pub use open::EtcdError;
 pub use servers::{Servers, ServersError, TlsFiles};
 
-/// etcd's default (`--max-txn-ops`), of compares and of writes.
+/// etcd's default `--max-txn-ops`, which limits compares and writes separately.
 const TXN_OPS_MAX: usize = 128;
-/// How often a list of the newest state that compaction overtakes starts over.
+/// The maximum number of attempts to list the newest state when compaction removes the revision
+/// being read.
 const LIST_TRIES_MAX: usize = 3;
 
-/// A store whose rows are an etcd's keys.
+/// A store that keeps its rows in etcd.
 pub struct EtcdStore {
     shared: Arc<Shared>,
     compactor: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl EtcdStore {
-    /// Connects, waits a little for a cluster that is not up yet, and refuses what cannot be a
-    /// store. With an interval, history older than that is compacted in the background.
+    /// Connects to etcd, waiting briefly if it is not up yet, and rejects unsupported servers. If
+    /// `compact_interval` is set, older history is compacted in the background.
     pub async fn open(
         servers: Servers,
         compact_interval: Option<Duration>,
     ) -> Result<Arc<Self>, EtcdError> {
-        Self::open_a(Wanted::Etcd, servers, compact_interval).await
+        Self::open_kind(ServerKind::Etcd, servers, compact_interval).await
     }
 
-    /// Opens what [`EtcdStore::open`] refuses, a `ferroplane store`, and nothing else. It is for
-    /// tests alone, which run the conformance suite through its endpoint: a server takes the
-    /// database behind it for its store.
+    /// Connects to a `ferroplane store`, which [`EtcdStore::open`] rejects. This is only for tests,
+    /// which run the conformance suite through the gRPC endpoint. Servers open the underlying
+    /// database instead.
     pub async fn open_ferroplane_store(servers: Servers) -> Result<Arc<Self>, EtcdError> {
-        Self::open_a(Wanted::FerroplaneStore, servers, None).await
+        Self::open_kind(ServerKind::FerroplaneStore, servers, None).await
     }
 
-    async fn open_a(
-        wanted: Wanted,
+    async fn open_kind(
+        expected: ServerKind,
         servers: Servers,
         compact_interval: Option<Duration>,
     ) -> Result<Arc<Self>, EtcdError> {
-        let shown = servers.to_string();
-        let client =
-            Client::new(servers).map_err(|why| EtcdError::Tls { servers: shown.clone(), why })?;
-        let cluster_id = open::look(&client, wanted).await?;
+        let addresses = servers.to_string();
+        let client = Client::new(servers)
+            .map_err(|why| EtcdError::Tls { servers: addresses.clone(), why })?;
+        let cluster_id = open::check_server(&client, expected).await?;
         let shared = Arc::new(Shared {
             client,
             cluster_id,
-            txn_takes_one_revision: wanted == Wanted::Etcd,
-            leases: Leases::new(),
-            heads: Heads::new(),
+            txn_takes_one_revision: expected == ServerKind::Etcd,
+            leases: TtlLeases::new(),
+            head_reader: HeadReader::new(),
             newest: channel::Sender::new(Revision::ZERO),
             closing: channel::Sender::new(false),
             compacted: Mutex::new(Revision::ZERO),
         });
         if let Err(error) = shared.head().await {
-            return Err(EtcdError::Connect { servers: shown, why: error.to_string() });
+            return Err(EtcdError::Connect { servers: addresses, why: error.to_string() });
         }
         let compactor =
             compact_interval.map(|interval| tokio::spawn(compact::run(shared.clone(), interval)));
@@ -153,28 +161,28 @@ impl Store for EtcdStore {
     }
 
     async fn size_bytes(&self) -> Result<Option<u64>, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         let status = self.shared.client.read::<StatusResponse>(open::STATUS, &Empty {}).await;
-        Ok(Some(status.map_err(Fault::of_read)?.db_size.unsigned_abs()))
+        Ok(Some(status.map_err(CallError::into_read_error)?.db_size.unsigned_abs()))
     }
 
     async fn commit(&self, txn: Txn) -> Result<Outcome, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.commit(txn).await
     }
 
     async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.lease(id).await
     }
 
     async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.lease_keys(id).await
     }
 
     async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.lease_ids().await
     }
 
@@ -184,12 +192,12 @@ impl Store for EtcdStore {
     }
 
     async fn compact(&self, at: Revision) -> Result<Revision, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.compact(at).await
     }
 
     async fn compacted(&self) -> Result<Revision, Error> {
-        self.shared.open()?;
+        self.shared.check_open()?;
         self.shared.compacted().await
     }
 

@@ -1,75 +1,82 @@
-//! Opening: who answers, whether it is an etcd that can be a store, and one line when it is not.
+//! Checks at startup that the server is a supported etcd, and reports a one-line error if it is
+//! not.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use fp_etcd::proto::{
-    Against, Compare, CompareResult, Empty, StatusResponse, TxnRequest, TxnResponse,
+    Compare, CompareOperand, CompareResult, Empty, StatusResponse, TxnRequest, TxnResponse,
 };
 use tokio::time::{Instant, sleep};
 
+use crate::call_error::{CallError, code};
 use crate::client::{Client, TXN};
-use crate::fault::{Fault, code};
 use crate::servers::{Servers, ServersError};
 
 pub(crate) const STATUS: &str = "/etcdserverpb.Maintenance/Status";
-/// How long servers that do not answer yet are waited for.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
-const CONNECT_PAUSE: Duration = Duration::from_millis(200);
-/// Before it etcd answers a request for progress ahead of the events (etcd's issue 15220), or not
-/// at all on a watch that had fallen behind.
+/// How long to wait for the servers to come up.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Older versions may respond to a progress request before sending the events (etcd issue 15220),
+/// or not at all if the watch has fallen behind.
 const VERSION_MIN: [u32; 3] = [3, 5, 13];
 
-/// Why the store did not open, and what to do about it. Nothing was written.
+/// An error opening the store, with advice on fixing it. Nothing has been written.
 #[derive(Debug, thiserror::Error)]
 pub enum EtcdError {
     #[error(transparent)]
     Servers(#[from] ServersError),
-    #[error("TLS to {servers}: {why}")]
+    #[error("cannot set up TLS for {servers}: {why}")]
     Tls { servers: String, why: String },
     #[error("{servers} cannot be used: {why}")]
     Connect { servers: String, why: String },
     #[error(
-        "{servers} is a kine, which has no transactions over two keys: name its database instead, sqlite://<file> or postgres://user@host/database"
+        "{servers} is a kine server, which does not support multi-key transactions: specify \
+         its database instead, as sqlite://<file> or postgres://user@host/database"
     )]
     Kine { servers: String },
     #[error(
-        "{servers} is a `ferroplane store`: name its database instead, sqlite://<file> or postgres://user@host/database"
+        "{servers} is a `ferroplane store`: specify its database instead, as sqlite://<file> \
+         or postgres://user@host/database"
     )]
-    Ours { servers: String },
+    FerroplaneStore { servers: String },
     #[error(
-        "{servers} is etcd {found}: 3.5.13 or later is needed, for watches that tell their progress truly"
+        "{servers} is etcd {found}: 3.5.13 or later is required for correct watch progress \
+         notifications"
     )]
     Version { servers: String, found: String },
 }
 
-/// Whose store is to be opened.
+/// The kind of server that the caller expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Wanted {
+pub(crate) enum ServerKind {
     Etcd,
     FerroplaneStore,
 }
 
-/// Looks at who answers. Returns the id of the cluster.
-pub(crate) async fn look(client: &Client, wanted: Wanted) -> Result<u64, EtcdError> {
+/// Checks the kind and version of the server. Returns its cluster id.
+pub(crate) async fn check_server(client: &Client, expected: ServerKind) -> Result<u64, EtcdError> {
     let servers = client.servers().to_string();
-    let found = reach(client).await?;
-    // Compares that cannot hold, and nothing to do then: a read of nothing in etcd.
-    let compare = vec![never("ferroplane/a"), never("ferroplane/b")];
+    let found = wait_for_server(client).await?;
+    // Two compares that always fail, and no operations. etcd treats this as an empty read, but kine
+    // rejects it.
+    let compare = vec![failing_compare("ferroplane/a"), failing_compare("ferroplane/b")];
     let probe = TxnRequest { compare, ..Default::default() };
     match client.read::<TxnResponse>(TXN, &probe).await {
         Ok(_) => {}
-        Err(fault) if is_kines(&fault) => return Err(EtcdError::Kine { servers }),
-        Err(fault) => return Err(refused(client.servers(), &fault)),
+        Err(failure) if is_kine_error(&failure) => return Err(EtcdError::Kine { servers }),
+        Err(failure) => return Err(connect_error(client.servers(), &failure)),
     }
     let cluster_id = found.header.map_or(0, |header| header.cluster_id);
-    match (cluster_id, wanted) {
-        // Every etcd has an id, and kine's answers have none.
+    match (cluster_id, expected) {
+        // etcd always sets a cluster id, and kine never does.
         (0, _) => return Err(EtcdError::Kine { servers }),
-        (fp_etcd::CLUSTER_ID, Wanted::Etcd) => return Err(EtcdError::Ours { servers }),
-        (fp_etcd::CLUSTER_ID, Wanted::FerroplaneStore) | (_, Wanted::Etcd) => {}
-        (_, Wanted::FerroplaneStore) => {
-            let why = "it is no `ferroplane store`".to_owned();
+        (fp_etcd::CLUSTER_ID, ServerKind::Etcd) => {
+            return Err(EtcdError::FerroplaneStore { servers });
+        }
+        (fp_etcd::CLUSTER_ID, ServerKind::FerroplaneStore) | (_, ServerKind::Etcd) => {}
+        (_, ServerKind::FerroplaneStore) => {
+            let why = "the server is not a `ferroplane store`".to_owned();
             return Err(EtcdError::Connect { servers, why });
         }
     }
@@ -79,51 +86,55 @@ pub(crate) async fn look(client: &Client, wanted: Wanted) -> Result<u64, EtcdErr
     Ok(cluster_id)
 }
 
-/// Waits a little for a server that is not up yet, but not for one that says no.
-async fn reach(client: &Client) -> Result<StatusResponse, EtcdError> {
-    let give_up = Instant::now() + CONNECT_PATIENCE;
-    let mut told = false;
+/// Fetches the server's status. Retries for a while if the server is not up yet, but not if it
+/// rejects us.
+async fn wait_for_server(client: &Client) -> Result<StatusResponse, EtcdError> {
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
+    let mut logged = false;
     loop {
-        let fault = match client.read::<StatusResponse>(STATUS, &Empty {}).await {
+        let failure = match client.read::<StatusResponse>(STATUS, &Empty {}).await {
             Ok(found) => return Ok(found),
-            Err(fault) => fault,
+            Err(failure) => failure,
         };
-        // An alert of TLS is about our certificate, and will be the same next time.
-        let is_final = !fault.passes() || fault.to_string().contains("fatal alert");
-        if is_final || Instant::now() > give_up {
-            return Err(refused(client.servers(), &fault));
+        // A TLS alert means that our certificate was rejected, so a retry would not help.
+        let is_final = !failure.is_transient() || failure.to_string().contains("fatal alert");
+        if is_final || Instant::now() > deadline {
+            return Err(connect_error(client.servers(), &failure));
         }
-        if !std::mem::replace(&mut told, true) {
-            tracing::warn!(error = fault.to_string(), "waiting for etcd");
+        if !std::mem::replace(&mut logged, true) {
+            tracing::warn!(error = failure.to_string(), "waiting for etcd");
         }
-        sleep(CONNECT_PAUSE).await;
+        sleep(CONNECT_RETRY_DELAY).await;
     }
 }
 
-fn refused(servers: &Servers, fault: &Fault) -> EtcdError {
-    let why = match fault {
-        Fault::Refused { code: code::UNAUTHENTICATED | code::PERMISSION_DENIED, message } => {
-            format!("{message}: the client certificate names no user who may read and write")
+fn connect_error(servers: &Servers, failure: &CallError) -> EtcdError {
+    let why = match failure {
+        CallError::Rejected { code: code::UNAUTHENTICATED | code::PERMISSION_DENIED, message } => {
+            format!("{message}: the user in the client certificate needs read and write access")
         }
-        fault if fault.is(code::INVALID_ARGUMENT, "user name is empty") => {
-            "it wants to know the user: give a client certificate whose common name is one".into()
+        failure if failure.has_status(code::INVALID_ARGUMENT, "user name is empty") => {
+            "etcd requires authentication: provide a client certificate whose common name is \
+             an etcd user"
+                .into()
         }
-        fault => fault.to_string(),
+        failure => failure.to_string(),
     };
     EtcdError::Connect { servers: servers.to_string(), why }
 }
 
-/// Its answer to what it does not know (`server/types.go`).
-fn is_kines(fault: &Fault) -> bool {
-    fault.is(code::INVALID_ARGUMENT, "unsupported operations") || fault.is(code::UNIMPLEMENTED, "")
+/// Returns whether this is kine's error for unsupported requests (`server/types.go`).
+fn is_kine_error(failure: &CallError) -> bool {
+    failure.has_status(code::INVALID_ARGUMENT, "unsupported operations")
+        || failure.has_status(code::UNIMPLEMENTED, "")
 }
 
-fn never(key: &'static str) -> Compare {
+fn failing_compare(key: &'static str) -> Compare {
     Compare {
         result: CompareResult::Equal as i32,
         target: 2,
         key: Bytes::from_static(key.as_bytes()),
-        against: Some(Against::Mod(-1)),
+        operand: Some(CompareOperand::Mod(-1)),
         range_end: Bytes::new(),
     }
 }

@@ -1,14 +1,14 @@
-//! Which servers: `--etcd-servers` and the files of its TLS, checked before anything is dialled.
+//! Parses and validates `--etcd-servers` and its TLS options before connecting.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use http::Uri;
 
-/// etcd's own when a URL names none.
+/// etcd's default client port.
 const PORT_DEFAULT: u16 = 2379;
 
-/// The files of TLS: the authority of the servers' certificates, and a client's pair.
+/// The paths of the servers' CA certificate and of the client certificate and key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     pub ca: Option<PathBuf>,
@@ -16,7 +16,7 @@ pub struct TlsFiles {
     pub key: Option<PathBuf>,
 }
 
-/// The members of one etcd cluster, and how they are spoken to.
+/// The endpoints and TLS settings of an etcd cluster.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Servers {
     pub(crate) endpoints: Vec<Endpoint>,
@@ -29,29 +29,29 @@ pub(crate) enum Endpoint {
     Unix(PathBuf),
 }
 
-/// A list of servers that makes no sense.
+/// An invalid server list or TLS configuration.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct ServersError(String);
 
 impl Servers {
-    /// Of URLs `https://host:port`, `http://host:port` and `unix://<path>`.
+    /// Parses URLs of the form `https://host:port`, `http://host:port` or `unix://<path>`.
     pub fn parse<S: AsRef<str>>(urls: &[S], tls: TlsFiles) -> Result<Self, ServersError> {
         let endpoints: Vec<_> =
-            urls.iter().map(|url| endpoint(url.as_ref())).collect::<Result<_, _>>()?;
-        let refused = |why: &str| Err(ServersError(why.to_owned()));
+            urls.iter().map(|url| parse_endpoint(url.as_ref())).collect::<Result<_, _>>()?;
+        let reject = |reason: &str| Err(ServersError(reason.to_owned()));
         if endpoints.is_empty() {
-            return refused("names no server");
+            return reject("no server is specified");
         }
         if endpoints.iter().any(Endpoint::is_tls) {
             if tls.ca.is_none() {
-                return refused("https:// needs the authority of the certificate (a CA file)");
+                return reject("https:// requires a CA file");
             }
             if tls.certificate.is_some() != tls.key.is_some() {
-                return refused("the files of the client certificate and of its key go together");
+                return reject("the client certificate and key must be specified together");
             }
         } else if tls != TlsFiles::default() {
-            return refused("the files of TLS are for https:// servers");
+            return reject("TLS files require an https:// server");
         }
         Ok(Self { endpoints, tls })
     }
@@ -62,7 +62,7 @@ impl Endpoint {
         matches!(self, Self::Tcp { tls: true, .. })
     }
 
-    /// The beginning of a request's URL.
+    /// Returns the base URL for requests.
     pub(crate) fn base(&self) -> String {
         match self {
             Self::Tcp { .. } => self.to_string(),
@@ -71,26 +71,27 @@ impl Endpoint {
     }
 }
 
-fn endpoint(url: &str) -> Result<Endpoint, ServersError> {
-    let wrong = |why: &str| ServersError(format!("{url} {why}"));
+fn parse_endpoint(url: &str) -> Result<Endpoint, ServersError> {
+    let invalid = |reason: &str| ServersError(format!("{url} {reason}"));
     if let Some(path) = url.strip_prefix("unix://") {
         return match path {
-            "" => Err(wrong("names no file; write unix://<path>")),
+            "" => Err(invalid("has no path; use unix://<path>")),
             path => Ok(Endpoint::Unix(path.into())),
         };
     }
-    let uri: Uri = url.parse().map_err(|_| wrong("is not a URL"))?;
+    let uri: Uri = url.parse().map_err(|_| invalid("is not a URL"))?;
     let tls = match uri.scheme_str() {
         Some("https") => true,
         Some("http") => false,
-        _ => return Err(wrong("is not a URL of http, https or unix")),
+        _ => return Err(invalid("is not an http, https or unix URL")),
     };
     let plain = matches!(uri.path(), "" | "/") && uri.query().is_none();
     let authority = uri.authority().filter(|a| plain && !a.as_str().contains('@'));
-    let authority = authority.ok_or_else(|| wrong("is more than https://host:port"))?;
+    let authority =
+        authority.ok_or_else(|| invalid("must not contain credentials, a path or a query"))?;
     let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
     if host.is_empty() {
-        return Err(wrong("names no host"));
+        return Err(invalid("has no host"));
     }
     Ok(Endpoint::Tcp { host, port: authority.port_u16().unwrap_or(PORT_DEFAULT), tls })
 }
@@ -135,15 +136,15 @@ mod tests {
     fn check(urls: &str, files: [&str; 3], want: Expect) {
         let [ca, certificate, key] = files.map(|f| (!f.is_empty()).then(|| PathBuf::from(f)));
         let urls: Vec<_> = urls.split(',').collect();
-        let shown = match Servers::parse(&urls, TlsFiles { ca, certificate, key }) {
+        let actual = match Servers::parse(&urls, TlsFiles { ca, certificate, key }) {
             Ok(servers) => servers.to_string(),
             Err(e) => e.to_string(),
         };
-        want.assert_eq(&shown);
+        want.assert_eq(&actual);
     }
 
     #[test]
-    fn forms() {
+    fn parses_valid_urls() {
         let none = ["", "", ""];
         check("http://127.0.0.1:1", none, expect!["http://127.0.0.1:1"]);
         check("http://a,http://[::1]:3/", none, expect!["http://a:2379,http://[::1]:3"]);
@@ -152,23 +153,27 @@ mod tests {
     }
 
     #[test]
-    fn refusals() {
+    fn rejects_invalid_settings() {
         let none = ["", "", ""];
-        check("ftp://a", none, expect!["ftp://a is not a URL of http, https or unix"]);
-        check("http://u:p@a:1", none, expect!["http://u:p@a:1 is more than https://host:port"]);
-        check("http://a/x", none, expect!["http://a/x is more than https://host:port"]);
-        check("http:// a", none, expect!["http:// a is not a URL"]);
-        check("unix://", none, expect!["unix:// names no file; write unix://<path>"]);
+        check("ftp://a", none, expect!["ftp://a is not an http, https or unix URL"]);
         check(
-            "https://a",
+            "http://u:p@a:1",
             none,
-            expect!["https:// needs the authority of the certificate (a CA file)"],
+            expect!["http://u:p@a:1 must not contain credentials, a path or a query"],
         );
+        check(
+            "http://a/x",
+            none,
+            expect!["http://a/x must not contain credentials, a path or a query"],
+        );
+        check("http:// a", none, expect!["http:// a is not a URL"]);
+        check("unix://", none, expect!["unix:// has no path; use unix://<path>"]);
+        check("https://a", none, expect!["https:// requires a CA file"]);
         check(
             "https://a",
             ["ca", "cert", ""],
-            expect!["the files of the client certificate and of its key go together"],
+            expect!["the client certificate and key must be specified together"],
         );
-        check("http://a", ["ca", "", ""], expect!["the files of TLS are for https:// servers"]);
+        check("http://a", ["ca", "", ""], expect!["TLS files require an https:// server"]);
     }
 }

@@ -6,32 +6,32 @@ use fp_store::{Error, ListQuery, Page, Row, Store, check_key, check_prefix, pref
 use parking_lot::Mutex;
 use tokio::sync::watch as channel;
 
+use crate::call_error::CallError;
 use crate::client::{Client, RANGE};
-use crate::fault::Fault;
-use crate::heads::Heads;
-use crate::lease::Leases;
+use crate::heads::HeadReader;
+use crate::lease::TtlLeases;
 use crate::rows;
 
-/// Rows that are asked for at a time: an answer is one message.
+/// The number of rows per range request. Each response must fit in one message.
 const PAGE_ROWS: usize = 1000;
 
-/// What watches and compaction share with the store.
+/// State shared by the store, its watchers and the compaction task.
 pub(crate) struct Shared {
     pub(crate) client: Client,
     pub(crate) cluster_id: u64,
     /// See [`Limits`].
     pub(crate) txn_takes_one_revision: bool,
-    pub(crate) leases: Leases,
-    pub(crate) heads: Heads,
-    /// The newest revision that this process has learnt of.
+    pub(crate) leases: TtlLeases,
+    pub(crate) head_reader: HeadReader,
+    /// The newest revision that this process has seen.
     pub(crate) newest: channel::Sender<Revision>,
     pub(crate) closing: channel::Sender<bool>,
-    /// The compact revision is this or later.
+    /// A lower bound on the compact revision.
     pub(crate) compacted: Mutex<Revision>,
 }
 
 impl Shared {
-    pub(crate) fn open(&self) -> Result<(), Error> {
+    pub(crate) fn check_open(&self) -> Result<(), Error> {
         if *self.closing.borrow() { Err(Error::closed()) } else { Ok(()) }
     }
 
@@ -39,7 +39,7 @@ impl Shared {
         *self.newest.borrow()
     }
 
-    pub(crate) fn note(&self, revision: Revision) {
+    pub(crate) fn record_revision(&self, revision: Revision) {
         self.newest.send_if_modified(|newest| {
             let is_newer = revision > *newest;
             *newest = revision.max(*newest);
@@ -47,20 +47,25 @@ impl Shared {
         });
     }
 
-    /// Looks at the header of an answer: its revision, if it is our cluster's.
-    pub(crate) fn seen(&self, header: Option<ResponseHeader>) -> Result<Revision, Fault> {
+    /// Checks that a response came from our cluster, then records and returns its revision.
+    pub(crate) fn accept_header(
+        &self,
+        header: Option<ResponseHeader>,
+    ) -> Result<Revision, CallError> {
         let header = header.unwrap_or_default();
         if header.cluster_id != self.cluster_id {
             let (found, known) = (header.cluster_id, self.cluster_id);
-            let what = format!("another cluster answers ({found:x} instead of {known:x})");
-            return Err(Fault::Lost(what));
+            let what =
+                format!("the response came from another cluster ({found:x} instead of {known:x})");
+            return Err(CallError::NoResponse(what));
         }
         let revision = Revision(header.revision);
-        self.note(revision);
+        self.record_revision(revision);
         Ok(revision)
     }
 
-    /// The revisions of `n` writes of one transaction, of which the last has `last`.
+    /// Returns the revisions of the `n` writes of a transaction, given the revision of the last
+    /// one.
     pub(crate) fn revisions(&self, n: usize, last: Revision) -> Vec<Revision> {
         match self.txn_takes_one_revision {
             true => vec![last; n],
@@ -69,56 +74,59 @@ impl Shared {
     }
 
     pub(crate) async fn head(&self) -> Result<Revision, Error> {
-        self.open()?;
+        self.check_open()?;
         let read = async {
-            let known = self.newest();
-            let request = rows::nothing(Revision::ZERO);
-            let answer: RangeResponse = self.client.read(RANGE, &request).await?;
-            let head = self.seen(answer.header)?;
-            if head < known {
+            let previous = self.newest();
+            let request = rows::empty_read(Revision::ZERO);
+            let response: RangeResponse = self.client.read(RANGE, &request).await?;
+            let head = self.accept_header(response.header)?;
+            if head < previous {
                 let what = format!(
-                    "its newest revision is {head} and was {known}: it was restored from an older state"
+                    "the newest revision went back from {previous} to {head}: etcd was restored \
+                     from an older state"
                 );
-                return Err(Fault::Lost(what));
+                return Err(CallError::NoResponse(what));
             }
             Ok(head)
         };
-        self.heads.newest(read).await.map_err(Fault::of_read)
+        self.head_reader.newest(read).await.map_err(CallError::into_read_error)
     }
 
-    /// The error of a read at `at`.
-    async fn unread(&self, at: Revision, fault: Fault) -> Error {
-        let told = match &fault {
-            fault if fault.is_compacted() => {
+    /// Converts the failure of a read at revision `at` into a store error.
+    async fn read_error(&self, at: Revision, failure: CallError) -> Error {
+        let converted = match &failure {
+            failure if failure.is_compacted() => {
                 let oldest = self.compacted().await;
-                oldest.map(|oldest| Error::Compacted { asked: at, oldest })
+                oldest.map(|oldest| Error::Compacted { requested: at, oldest })
             }
-            fault if fault.is_future() => {
+            failure if failure.is_future() => {
                 let newest = self.head().await;
-                newest.map(|newest| Error::Future { asked: at, newest })
+                newest.map(|newest| Error::Future { requested: at, newest })
             }
-            _ => return fault.of_read(),
+            _ => return failure.into_read_error(),
         };
-        told.unwrap_or_else(|error| error)
+        converted.unwrap_or_else(|error| error)
     }
 
     pub(crate) async fn read(
         &self,
         request: RangeRequest,
     ) -> Result<(Revision, RangeResponse), Error> {
-        self.open()?;
+        self.check_open()?;
         let at = Revision(request.revision);
-        let answer = self.client.read::<RangeResponse>(RANGE, &request).await;
-        match answer.and_then(|answer| self.seen(answer.header).map(|head| (head, answer))) {
-            Ok(answer) => Ok(answer),
-            Err(fault) => Err(self.unread(at, fault).await),
+        let response = self.client.read::<RangeResponse>(RANGE, &request).await;
+        match response
+            .and_then(|response| self.accept_header(response.header).map(|head| (head, response)))
+        {
+            Ok(response) => Ok(response),
+            Err(error) => Err(self.read_error(at, error).await),
         }
     }
 
     pub(crate) async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error> {
         check_key(key)?;
-        let (_, mut answer) = self.read(rows::one(key, at)).await?;
-        Ok(answer.kvs.pop().and_then(rows::row))
+        let (_, mut response) = self.read(rows::single_key(key, at)).await?;
+        Ok(response.kvs.pop().and_then(rows::row))
     }
 
     pub(crate) async fn count(
@@ -127,16 +135,17 @@ impl Shared {
         end: Option<&str>,
         at: Revision,
     ) -> Result<u64, Error> {
-        // To etcd a range that ends before it begins is none, and an empty end means one key.
+        // Handle empty ranges here, because etcd would treat an empty `end` as a request for a
+        // single key.
         if end.is_some_and(|end| end <= from) {
-            return self.read(rows::nothing(at)).await.map(|_| 0);
+            return self.read(rows::empty_read(at)).await.map(|_| 0);
         }
         let request = RangeRequest { count_only: true, ..rows::range(from, end, at) };
-        let (_, answer) = self.read(request).await?;
-        Ok(answer.count.unsigned_abs())
+        let (_, response) = self.read(request).await?;
+        Ok(response.count.unsigned_abs())
     }
 
-    /// All pages are at the revision of the first.
+    /// Lists in pages, all at the revision of the first page.
     pub(crate) async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error> {
         check_prefix(query.prefix)?;
         let end = prefix_end(query.prefix);
@@ -159,15 +168,15 @@ impl Shared {
                 limit: limit as i64,
                 ..Default::default()
             };
-            let (head, answer) = self.read(request).await?;
+            let (head, response) = self.read(request).await?;
             if page.revision == Revision::ZERO {
                 page.revision = head;
             }
-            page.more = answer.more;
-            if let Some(last) = answer.kvs.last() {
+            page.more = response.more;
+            if let Some(last) = response.kvs.last() {
                 key = [&last.key, rows::NUL].concat().into();
             }
-            page.rows.extend(answer.kvs.into_iter().filter_map(rows::row));
+            page.rows.extend(response.kvs.into_iter().filter_map(rows::row));
             if !page.more || page.rows.len() == query.limit {
                 return Ok(page);
             }

@@ -1,4 +1,4 @@
-//! TLS to the servers: their authority, and the pair that a client shows.
+//! Builds the TLS client configuration from the CA file and the client certificate and key.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use tokio_rustls::TlsConnector;
 
 use crate::servers::TlsFiles;
 
-/// gRPC is HTTP/2.
+/// The ALPN id of HTTP/2, which gRPC requires.
 pub(crate) const H2: &[u8] = b"h2";
 
-/// Reads the files. The error says which one is wrong.
+/// Builds a connector from the TLS files. Errors name the offending file.
 pub(crate) fn connector(files: &TlsFiles) -> Result<TlsConnector, String> {
     let mut roots = RootCertStore::empty();
     if let Some(ca) = &files.ca {
         for certificate in certificates(ca)? {
-            roots.add(certificate).map_err(|e| wrong(ca, &e))?;
+            roots.add(certificate).map_err(|e| file_error(ca, &e))?;
         }
     }
     let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
@@ -29,8 +29,10 @@ pub(crate) fn connector(files: &TlsFiles) -> Result<TlsConnector, String> {
     let mut config = match (&files.certificate, &files.key) {
         (Some(certificate), Some(key)) => {
             let chain = certificates(certificate)?;
-            let key_der = PrivateKeyDer::from_pem_file(key).map_err(|e| wrong(key, &e))?;
-            builder.with_client_auth_cert(chain, key_der).map_err(|e| wrong(certificate, &e))?
+            let key_der = PrivateKeyDer::from_pem_file(key).map_err(|e| file_error(key, &e))?;
+            builder
+                .with_client_auth_cert(chain, key_der)
+                .map_err(|e| file_error(certificate, &e))?
         }
         _ => builder.with_no_client_auth(),
     };
@@ -41,12 +43,12 @@ pub(crate) fn connector(files: &TlsFiles) -> Result<TlsConnector, String> {
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     match found {
-        Ok(found) if found.is_empty() => Err(format!("{} holds no certificate", path.display())),
+        Ok(found) if found.is_empty() => Err(format!("{} contains no certificate", path.display())),
         Ok(found) => Ok(found),
-        Err(e) => Err(wrong(path, &e)),
+        Err(e) => Err(file_error(path, &e)),
     }
 }
 
-fn wrong(path: &Path, e: &dyn std::fmt::Display) -> String {
+fn file_error(path: &Path, e: &dyn std::fmt::Display) -> String {
     format!("{}: {e}", path.display())
 }

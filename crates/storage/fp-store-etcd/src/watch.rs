@@ -1,8 +1,9 @@
-//! A watch: one stream of etcd's, taken up again from what has been delivered when it breaks.
+//! A watch on an etcd stream. If the stream breaks, the watch resumes after the last delivered
+//! revision.
 //!
-//! Progress is asked for as soon as the process has learnt of a revision that the watch has not
-//! reached: whoever waits for memory to be as new as the store waits for that. etcd answers only
-//! when the watch has been told everything, so the question is put again until the answer comes.
+//! The watch requests progress as soon as this process sees a revision that the watch has not
+//! reached, because readers may be waiting for the informer to catch up. etcd only responds once it
+//! has sent all events, so the request is repeated until a response arrives.
 
 pub(crate) mod assemble;
 
@@ -17,18 +18,18 @@ use fp_store::{Batch, Error, Watcher, prefix_end};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::assemble::{Assembler, Step};
+use self::assemble::{Assembler, AssemblerOutput};
+use crate::call_error::{CallError, code};
 use crate::client::Stream;
-use crate::fault::{Fault, code};
 use crate::rows;
 use crate::shared::Shared;
 
 const WATCH: &str = "/etcdserverpb.Watch/Watch";
-/// How long the events of a new revision are waited for before progress is asked for.
+/// How long to wait for the events of a new revision before requesting progress.
 const PROGRESS_GRACE: Duration = Duration::from_millis(5);
-/// How often it is asked for again.
-const PROGRESS_AGAIN: Duration = Duration::from_millis(100);
-/// How long a broken watch waits before it dials again, at first and at most.
+/// The interval between repeated progress requests.
+const PROGRESS_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The initial delay before reconnecting. It doubles up to [`RETRY_MAX`].
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 
@@ -38,28 +39,28 @@ pub(crate) struct EtcdWatcher {
     range_end: Bytes,
     stream: Option<Stream>,
     assembler: Assembler,
-    /// Everything up to here has been delivered.
+    /// All events up to this revision have been delivered.
     progress: Revision,
     newest: watch::Receiver<Revision>,
     closing: watch::Receiver<bool>,
-    ask_at: Instant,
-    /// Since the stream was last whole.
-    retry: Duration,
+    next_progress_request: Instant,
+    /// The delay before the next reconnect. Reset whenever a batch arrives.
+    retry_delay: Duration,
 }
 
 impl EtcdWatcher {
-    /// Starts the watch of a prefix from `from` on.
+    /// Starts watching `prefix` at revision `from`.
     pub(crate) async fn start(
         shared: Arc<Shared>,
         prefix: &str,
         from: Revision,
     ) -> Result<Self, Error> {
-        shared.open()?;
+        shared.check_open()?;
         let compacted = shared.compacted().await?;
-        // Zero is from the beginning.
+        // Zero means from the beginning.
         let from = from.max(Revision(1));
         if from <= compacted {
-            return Err(Error::Compacted { asked: from, oldest: compacted.next() });
+            return Err(Error::Compacted { requested: from, oldest: compacted.next() });
         }
         let (key, range_end) = rows::bounds(prefix, prefix_end(prefix).as_deref());
         let mut watcher = Self {
@@ -70,16 +71,16 @@ impl EtcdWatcher {
             progress: Revision(from.0 - 1),
             newest: shared.newest.subscribe(),
             closing: shared.closing.subscribe(),
-            ask_at: Instant::now(),
-            retry: RETRY_MIN,
+            next_progress_request: Instant::now(),
+            retry_delay: RETRY_MIN,
             shared,
         };
-        watcher.connect().await.map_err(Fault::of_read)?;
+        watcher.connect().await.map_err(CallError::into_read_error)?;
         Ok(watcher)
     }
 
-    /// Opens the stream, up to the server's word that the watch is made.
-    async fn connect(&mut self) -> Result<(), Fault> {
+    /// Opens the stream and waits for the server to confirm the watch.
+    async fn connect(&mut self) -> Result<(), CallError> {
         let create = WatchCreateRequest {
             key: self.key.clone(),
             range_end: self.range_end.clone(),
@@ -91,44 +92,50 @@ impl EtcdWatcher {
         };
         let request = WatchRequest { kind: Some(WatchKind::Create(create)) };
         let mut stream = self.shared.client.stream(WATCH, &request).await?;
-        let created = stream.next_in_time::<WatchResponse>().await?;
-        let created = created.ok_or_else(|| Fault::Lost("the watch ended at once".into()))?;
+        let created = stream.next_with_timeout::<WatchResponse>().await?;
+        let created = created.ok_or_else(|| {
+            CallError::NoResponse("the server closed the watch immediately".into())
+        })?;
         if created.canceled && created.compact_revision == 0 {
             let message = created.cancel_reason;
-            return Err(Fault::Refused { code: code::PERMISSION_DENIED, message });
+            return Err(CallError::Rejected { code: code::PERMISSION_DENIED, message });
         }
-        self.shared.seen(created.header)?;
+        self.shared.accept_header(created.header)?;
         self.assembler = Assembler::new(self.shared.txn_takes_one_revision);
         self.stream = Some(stream);
-        self.ask_at = Instant::now() + PROGRESS_GRACE;
+        self.next_progress_request = Instant::now() + PROGRESS_GRACE;
         Ok(())
     }
 
-    /// Takes a broken watch up again.
+    /// Waits for the retry delay, then tries to resume the watch.
     async fn reconnect(&mut self) -> Result<(), Error> {
-        self.shared.open()?;
-        let wait = self.retry;
-        self.retry = (wait * 2).min(RETRY_MAX);
+        self.shared.check_open()?;
+        let wait = self.retry_delay;
+        self.retry_delay = (wait * 2).min(RETRY_MAX);
         tokio::select! {
             () = sleep(wait) => {}
             _ = self.closing.changed() => return Err(Error::closed()),
         }
         match self.connect().await {
             Ok(()) => Ok(()),
-            Err(fault) if fault.passes() => {
-                let error = fault.to_string();
-                tracing::warn!(error, after = self.progress.0, "watch of etcd: trying again");
+            Err(cause) if cause.is_transient() => {
+                let error = cause.to_string();
+                tracing::warn!(
+                    error,
+                    after = self.progress.0,
+                    "cannot resume the etcd watch, retrying"
+                );
                 Ok(())
             }
-            Err(fault) => Err(fault.of_read()),
+            Err(cause) => Err(cause.into_read_error()),
         }
     }
 
-    async fn compacted(&self, at: Revision) -> Error {
+    async fn compacted_error(&self, at: Revision) -> Error {
         let asked = self.progress.next();
         let known = if at > Revision::ZERO { Ok(at) } else { self.shared.compacted().await };
         match known {
-            Ok(compacted) => Error::Compacted { asked, oldest: compacted.next() },
+            Ok(compacted) => Error::Compacted { requested: asked, oldest: compacted.next() },
             Err(error) => error,
         }
     }
@@ -138,7 +145,7 @@ impl EtcdWatcher {
 impl Watcher for EtcdWatcher {
     async fn next(&mut self) -> Result<Batch, Error> {
         loop {
-            self.shared.open()?;
+            self.shared.check_open()?;
             let Some(stream) = &mut self.stream else {
                 self.reconnect().await?;
                 continue;
@@ -147,32 +154,33 @@ impl Watcher for EtcdWatcher {
             let response = tokio::select! {
                 response = stream.next::<WatchResponse>() => response,
                 _ = self.closing.changed() => continue,
-                () = sleep_until(self.ask_at), if behind => {
-                    stream.ask(&WatchRequest { kind: Some(WatchKind::Progress(Empty {})) });
-                    self.ask_at = Instant::now() + PROGRESS_AGAIN;
+                () = sleep_until(self.next_progress_request), if behind => {
+                    stream.try_send(&WatchRequest { kind: Some(WatchKind::Progress(Empty {})) });
+                    self.next_progress_request = Instant::now() + PROGRESS_RETRY_INTERVAL;
                     continue;
                 }
                 _ = self.newest.changed(), if !behind => {
-                    self.ask_at = self.ask_at.max(Instant::now() + PROGRESS_GRACE);
+                    self.next_progress_request = self.next_progress_request.max(Instant::now() + PROGRESS_GRACE);
                     continue;
                 }
             };
-            let broken = match response {
+            let reason = match response {
                 Ok(Some(response)) => match self.assembler.push(response, &mut self.progress) {
-                    Step::Nothing => continue,
-                    Step::Batch(batch) => {
-                        self.retry = RETRY_MIN;
-                        self.ask_at = self.ask_at.max(Instant::now() + PROGRESS_GRACE);
-                        self.shared.note(batch.progress);
+                    AssemblerOutput::Nothing => continue,
+                    AssemblerOutput::Batch(batch) => {
+                        self.retry_delay = RETRY_MIN;
+                        self.next_progress_request =
+                            self.next_progress_request.max(Instant::now() + PROGRESS_GRACE);
+                        self.shared.record_revision(batch.progress);
                         return Ok(batch);
                     }
-                    Step::Compacted(at) => return Err(self.compacted(at).await),
-                    Step::Ended(why) => why,
+                    AssemblerOutput::Compacted(at) => return Err(self.compacted_error(at).await),
+                    AssemblerOutput::Canceled(why) => why,
                 },
-                Ok(None) => "the server ended it".into(),
-                Err(fault) => fault.to_string(),
+                Ok(None) => "the server closed the stream".into(),
+                Err(cause) => cause.to_string(),
             };
-            tracing::info!(why = broken, after = self.progress.0, "watch of etcd has broken");
+            tracing::info!(why = reason, after = self.progress.0, "etcd watch was interrupted");
             self.stream = None;
         }
     }

@@ -1,9 +1,9 @@
-//! Forgetting history, in steps small enough that no writer waits long.
+//! Compacts history in small steps, so that writes never wait long.
 //!
-//! Invariant: a step deletes what kine's compaction deletes (`CompactSQL` of its SQLite driver) and
-//! moves the compact row, in one transaction that starts from the compact row as it is; so a kill
-//! at any point leaves a compaction that ended earlier. The row with the highest id stays even if
-//! it is a delete, because kine takes the highest id for the newest revision.
+//! Invariant: each step is one transaction that reads the compact row, deletes the same rows as
+//! kine would (`CompactSQL` in its SQLite driver), and advances the compact row. A crash therefore
+//! leaves a valid compaction to an earlier revision. The row with the highest id is kept even if it
+//! is a delete, because kine uses that id as the newest revision.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -17,67 +17,68 @@ use crate::queue::Reply;
 use crate::record::COMPACT_KEY;
 use crate::rows;
 
-/// Log rows of a step; each deletes at most itself and the row before it.
+/// The number of log rows per step. For each, at most the row itself and its predecessor are
+/// deleted.
 pub(crate) const STEP_ROWS: i64 = 250;
-/// How many pages (of 4 KiB) a step gives back at most.
+/// The maximum number of 4 KiB pages that a step returns to the file system.
 const STEP_PAGES: i64 = 512;
-/// How many free pages the file keeps at least.
+/// The minimum number of free pages to leave in the file when shrinking it.
 const FREE_PAGES_KEPT: i64 = 4096;
-/// The value of `PRAGMA auto_vacuum` for a file that can shrink step by step.
+/// The value of `PRAGMA auto_vacuum` that allows incremental shrinking.
 const INCREMENTAL: i64 = 2;
-/// While writers wait, steps are at least this far apart.
+/// The minimum delay between steps while the store is handling writes.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
-/// After a step failed (no space, say) the next one waits so long.
-const RETRY_PAUSE: Duration = Duration::from_secs(10);
-/// How finely the kept time is measured.
+/// The delay after a failed step, for example on a full disk.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+/// The maximum number of head samples per retention period.
 const SAMPLES_MAX: u32 = 64;
 
-/// What background compaction keeps.
-pub(crate) struct Window {
-    /// How often it looks; `None` is never.
-    pub(crate) every: Option<Duration>,
+/// When background compaction runs and how much history it keeps.
+pub(crate) struct CompactionPolicy {
+    /// `None` disables background compaction.
+    pub(crate) interval: Option<Duration>,
     pub(crate) keep: Duration,
     pub(crate) keep_revisions: u32,
 }
 
 pub(crate) struct Compactor {
-    sample_every: Option<Duration>,
+    sample_interval: Option<Duration>,
     keep: Duration,
     keep_revisions: i64,
-    /// The head at past moments, oldest first, none older than needed.
+    /// Past values of the head within the retention period, oldest first.
     samples: VecDeque<(Instant, Revision)>,
     next_sample: Option<Instant>,
     next_step: Instant,
     compacted: Revision,
     target: Revision,
-    /// The file has more free pages than it keeps.
-    is_roomy: bool,
+    /// Whether the file has excess free pages.
+    can_shrink: bool,
     waiting: Vec<(Revision, Reply<Revision>)>,
 }
 
 impl Compactor {
-    pub(crate) fn new(window: Window, compacted: Revision, now: Instant) -> Self {
-        let finest = window.keep / SAMPLES_MAX;
-        let sample_every = window.every.map(|every| every.max(finest));
+    pub(crate) fn new(policy: CompactionPolicy, compacted: Revision, now: Instant) -> Self {
+        let min_interval = policy.keep / SAMPLES_MAX;
+        let sample_interval = policy.interval.map(|interval| interval.max(min_interval));
         Self {
-            sample_every,
-            keep: window.keep,
-            keep_revisions: window.keep_revisions.into(),
+            sample_interval,
+            keep: policy.keep,
+            keep_revisions: policy.keep_revisions.into(),
             samples: VecDeque::new(),
-            next_sample: sample_every.map(|every| now + every),
+            next_sample: sample_interval.map(|interval| now + interval),
             next_step: now,
             compacted,
             target: compacted,
-            is_roomy: false,
+            can_shrink: false,
             waiting: Vec::new(),
         }
     }
 
-    /// Asks for a compaction up to `at`, answered when it is done.
-    pub(crate) fn ask(&mut self, at: Revision, head: Revision, reply: Reply<Revision>) {
-        // An asker that is gone wants no answer.
+    /// Requests a compaction to `at`. The reply is sent when it completes.
+    pub(crate) fn request(&mut self, at: Revision, head: Revision, reply: Reply<Revision>) {
+        // Ignore send errors, since the caller may have stopped waiting.
         if at > head {
-            drop(reply.send(Err(Error::Future { asked: at, newest: head })));
+            drop(reply.send(Err(Error::Future { requested: at, newest: head })));
         } else if at <= self.compacted {
             drop(reply.send(Ok(self.compacted)));
         } else {
@@ -86,35 +87,36 @@ impl Compactor {
         }
     }
 
-    /// Everything before `head` is to be forgotten, and at once.
-    pub(crate) fn hurry(&mut self, head: Revision) {
+    /// Schedules a compaction of everything before `head`, regardless of the retention policy.
+    pub(crate) fn force(&mut self, head: Revision) {
         self.target = self.target.max(head);
     }
 
-    /// Looks at the clock: what is older than the kept window becomes the target.
+    /// Samples the head if a sample is due, and advances the target past history that is no longer
+    /// retained.
     pub(crate) fn tick(&mut self, now: Instant, head: Revision) {
-        let Some(every) =
-            self.sample_every.filter(|_| self.next_sample.is_some_and(|at| at <= now))
+        let Some(interval) =
+            self.sample_interval.filter(|_| self.next_sample.is_some_and(|at| at <= now))
         else {
             return;
         };
-        self.next_sample = Some(now + every);
+        self.next_sample = Some(now + interval);
         self.samples.push_back((now, head));
         while self.samples.front().is_some_and(|(at, _)| now.duration_since(*at) >= self.keep) {
-            let (_, old) = self.samples.pop_front().expect("just seen");
+            let (_, old) = self.samples.pop_front().expect("the front was just checked");
             let kept = Revision(head.0 - self.keep_revisions);
             self.target = self.target.max(old.min(kept));
         }
     }
 
-    /// When there is next something to do here.
-    pub(crate) fn next(&self) -> Option<Instant> {
+    /// Returns when the next step or sample is due.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let step = self.has_steps().then_some(self.next_step);
         [step, self.next_sample].into_iter().flatten().min()
     }
 
     fn has_steps(&self) -> bool {
-        self.target > self.compacted || self.is_roomy
+        self.target > self.compacted || self.can_shrink
     }
 
     pub(crate) fn step_is_due(&self, now: Instant) -> bool {
@@ -125,12 +127,12 @@ impl Compactor {
         self.target
     }
 
-    /// A step has been committed.
-    pub(crate) fn stepped(&mut self, step: Step, now: Instant, busy: bool) {
-        let Step { compacted, is_roomy } = step;
+    /// Records a committed step and replies to the requests that it completes.
+    pub(crate) fn record_step(&mut self, step: StepOutcome, now: Instant, busy: bool) {
+        let StepOutcome { compacted, can_shrink: is_roomy } = step;
         self.next_step = if busy { now + STEP_PAUSE } else { now };
         self.compacted = compacted;
-        self.is_roomy = is_roomy;
+        self.can_shrink = is_roomy;
         let (done, rest) =
             std::mem::take(&mut self.waiting).into_iter().partition(|(at, _)| *at <= compacted);
         self.waiting = rest;
@@ -139,25 +141,27 @@ impl Compactor {
         }
     }
 
-    /// A step was rolled back: those who wait are told, and the next try is later.
-    pub(crate) fn failed(&mut self, why: &dyn Fn() -> Error, now: Instant) {
-        self.next_step = now + RETRY_PAUSE;
+    /// Records a failed step. Fails all pending requests and delays the next attempt.
+    pub(crate) fn record_failure(&mut self, make_error: &dyn Fn() -> Error, now: Instant) {
+        self.next_step = now + RETRY_DELAY;
         for (_, reply) in self.waiting.drain(..) {
-            drop(reply.send(Err(why())));
+            drop(reply.send(Err(make_error())));
         }
     }
 }
 
-/// What a step has left behind.
-pub(crate) struct Step {
+/// The result of a compaction step.
+pub(crate) struct StepOutcome {
     pub(crate) compacted: Revision,
-    /// There is more to [`give_back`].
-    pub(crate) is_roomy: bool,
+    /// Whether [`shrink_file`] has more pages to release.
+    pub(crate) can_shrink: bool,
 }
 
-/// One step towards `target`, in the caller's transaction. Returns the compact revision after it.
+/// Compacts one step towards `target` in the caller's transaction. Returns the new compact
+/// revision.
 pub(crate) fn step(conn: &Connection, target: Revision) -> rusqlite::Result<Revision> {
-    // Another program may have compacted meanwhile: kine compares the same way before it begins.
+    // Another process may have compacted in the meantime. kine makes the same check before it
+    // starts.
     let from = rows::compact_revision(conn)?;
     if from >= target {
         return Ok(from);
@@ -186,14 +190,15 @@ pub(crate) fn step(conn: &Connection, target: Revision) -> rusqlite::Result<Revi
     conn.prepare_cached(set)?.execute(params![reached.0, COMPACT_KEY])?;
     conn.prepare_cached("DELETE FROM fp_span WHERE last <= ?1")?.execute([reached.0])?;
     if reached == target {
-        expiry::forget_leased(conn)?;
+        expiry::prune_leased(conn)?;
     }
     Ok(reached)
 }
 
-/// Returns free pages to the file system; pages in use move from the end of the file to the front.
-/// A quarter of the file may stay free for the next writes. True if there is more to return.
-pub(crate) fn give_back(conn: &Connection) -> rusqlite::Result<bool> {
+/// Returns free pages to the file system by moving used pages from the end of the file to the
+/// front. Up to a quarter of the file stays free for future writes. Returns `true` if there are
+/// more pages to release.
+pub(crate) fn shrink_file(conn: &Connection) -> rusqlite::Result<bool> {
     let number = |pragma| conn.pragma_query_value(None, pragma, |row| row.get::<_, i64>(0));
     let (free, all) = (number("freelist_count")?, number("page_count")?);
     let excess = free - FREE_PAGES_KEPT.max(all / 4);
@@ -210,11 +215,12 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Once a minute, with `per_minute` writes in between: the target after each minute.
+    /// Ticks once a minute with `per_minute` writes in between, and returns the target after each
+    /// tick.
     fn targets(keep: Duration, keep_revisions: u32, per_minute: i64, minutes: i64) -> Vec<i64> {
-        let window = Window { every: Some(MINUTE), keep, keep_revisions };
+        let policy = CompactionPolicy { interval: Some(MINUTE), keep, keep_revisions };
         let mut now = Instant::now();
-        let mut compactor = Compactor::new(window, Revision::ZERO, now);
+        let mut compactor = Compactor::new(policy, Revision::ZERO, now);
         let minute = |n| {
             now += MINUTE;
             compactor.tick(now, Revision(n * per_minute));
@@ -224,12 +230,12 @@ mod tests {
     }
 
     #[test]
-    fn the_window_is_kept() {
+    fn respects_retention_policy() {
         assert_eq!(targets(3 * MINUTE, 0, 100, 6), [0, 0, 0, 100, 200, 300]);
         assert_eq!(targets(3 * MINUTE, 350, 100, 6), [0, 0, 0, 50, 150, 250]);
         assert_eq!(targets(3 * MINUTE, 1000, 100, 6), [0; 6]);
         assert_eq!(targets(Duration::ZERO, 0, 100, 3), [100, 200, 300]);
-        // No finer than a 64th of the window.
+        // Samples are at least 1/64 of the retention period apart.
         assert_eq!(targets(128 * MINUTE, 0, 1, 132)[127..], [0, 0, 2, 2, 4]);
     }
 }

@@ -1,9 +1,10 @@
-//! When keys and leases end. kine's table holds only how long a key lives; the moment it ends lies
-//! in `fp_expiry`, that of a lease in `fp_lease`, written in the same commit, so that a restart
-//! does not give it a second life.
+//! Tracks when keys and leases expire.
 //!
-//! Invariant: while the process lives, time is measured by the monotonic clock. Across a restart
-//! the wall clock is all there is, and nothing ever gets more than its TTL.
+//! kine's table only stores a key's TTL. To keep a restart from resetting it, the same commit
+//! records the expiry time in `fp_expiry`, or in `fp_lease` for a lease.
+//!
+//! Invariant: a running process measures time with the monotonic clock. Across restarts it has to
+//! use the wall clock, but caps the remaining time at the TTL.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -13,41 +14,43 @@ use fp_base::Revision;
 use fp_store::LeaseId;
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior, params};
 
-/// How many keys expire in one commit.
+/// The maximum number of keys to expire in one commit.
 pub(crate) const EXPIRE_MAX: usize = 256;
-/// After a commit failed, expiry is tried again so much later.
+/// The delay before retrying a failed expiry.
 pub(crate) const EXPIRE_RETRY: Duration = Duration::from_secs(1);
 
-/// In `fp_meta`: every leased row up to this id has its line in `fp_expiry`.
-const SEEN: &str = "leases_seen";
+/// The `fp_meta` entry with the id up to which all rows with a TTL are recorded in `fp_expiry`.
+const SCANNED_UP_TO: &str = "leases_seen";
 
-/// Leased rows after ?1 that are their keys' newest and have no line in the side tables.
+/// Selects the live rows after id `?1` that have a TTL but no entry in the side tables.
 const UNRECORDED: &str = "FROM kine WHERE id > ?1 AND lease > 0 AND deleted = 0 \
      AND id NOT IN (SELECT id FROM fp_expiry) AND id NOT IN (SELECT id FROM fp_leased) \
      AND NOT EXISTS \
      (SELECT 1 FROM kine AS later WHERE later.name = kine.name AND later.id > kine.id)";
 
 #[derive(Default)]
-pub(crate) struct Expiry {
-    /// The id of the row that put the key under its lease. A row that is no longer its key's
-    /// newest is dropped when its time comes.
+pub(crate) struct ExpiryQueue {
+    /// The deadlines of rows with a TTL, by row id. A row that has been superseded is skipped when
+    /// its deadline arrives.
     due: BinaryHeap<Reverse<(Instant, i64)>>,
-    /// By the lease: the end that the table has, and when that is.
+    /// Each lease's `expires_ms` from the table, and the corresponding deadline.
     leases: HashMap<LeaseId, (i64, Instant)>,
-    /// A lease that was granted anew since has another end in `leases`.
+    /// Lease deadlines in order. After a renewal, the old entry no longer matches `leases` and is
+    /// skipped.
     leases_due: BinaryHeap<Reverse<(Instant, LeaseId)>>,
 }
 
-impl Expiry {
-    /// Reads what is due, and takes over the leased rows that another program wrote.
+impl ExpiryQueue {
+    /// Loads all deadlines, first recording expiry times for rows that an external process wrote.
     pub(crate) fn load(conn: &Connection, head: Revision) -> rusqlite::Result<Self> {
         let seen = "SELECT value FROM fp_meta WHERE name = ?1";
-        let seen: Option<i64> = conn.query_row(seen, [SEEN], |row| row.get(0)).optional()?;
+        let seen: Option<i64> =
+            conn.query_row(seen, [SCANNED_UP_TO], |row| row.get(0)).optional()?;
         let transaction = Transaction::new_unchecked(conn, TransactionBehavior::Immediate)?;
         adopt(conn, Revision(seen.unwrap_or(0)))?;
-        note_seen(conn, head)?;
+        record_scanned(conn, head)?;
         conn.execute("DELETE FROM fp_expiry WHERE id NOT IN (SELECT id FROM kine)", [])?;
-        forget_leased(conn)?;
+        prune_leased(conn)?;
         transaction.commit()?;
         let mut expiry = Self::default();
         expiry.read(conn, 0)?;
@@ -55,17 +58,21 @@ impl Expiry {
         Ok(expiry)
     }
 
-    /// Takes over the leased rows after `cursor`, which another program wrote just now.
-    pub(crate) fn absorb(&mut self, conn: &Connection, cursor: Revision) -> rusqlite::Result<()> {
+    /// Records and loads the deadlines of rows that other processes wrote after `cursor`.
+    pub(crate) fn adopt_after(
+        &mut self,
+        conn: &Connection,
+        cursor: Revision,
+    ) -> rusqlite::Result<()> {
         adopt(conn, cursor)?;
         self.read_after(conn, cursor)
     }
 
     fn read_after(&mut self, conn: &Connection, cursor: Revision) -> rusqlite::Result<()> {
         self.read(conn, cursor.0)?;
-        let of_rows = "SELECT DISTINCT fp_lease.id, ttl_secs, expires_ms FROM fp_leased AS held \
+        let select = "SELECT DISTINCT fp_lease.id, ttl_secs, expires_ms FROM fp_leased AS held \
                        JOIN fp_lease ON fp_lease.id = held.lease WHERE held.id > ?1";
-        self.read_leases(conn, of_rows, [cursor.0])
+        self.read_leases(conn, select, [cursor.0])
     }
 
     fn read_leases(
@@ -79,21 +86,29 @@ impl Expiry {
         let mut rows = statement.query(params)?;
         while let Some(row) = rows.next()? {
             let (ttl_secs, expires_ms) = (row.get(1)?, row.get(2)?);
-            self.lease(row.get(0)?, expires_ms, now + left(ttl_secs, expires_ms, now_ms));
+            self.schedule_lease(
+                row.get(0)?,
+                expires_ms,
+                now + remaining_ttl(ttl_secs, expires_ms, now_ms),
+            );
         }
         Ok(())
     }
 
-    /// The lease ends then, where the table says `expires_ms`.
-    pub(crate) fn lease(&mut self, id: LeaseId, expires_ms: i64, at: Instant) {
+    /// Schedules a lease to expire at `at`. `expires_ms` is its expiry time in the table.
+    pub(crate) fn schedule_lease(&mut self, id: LeaseId, expires_ms: i64, at: Instant) {
         self.leases.insert(id, (expires_ms, at));
         self.leases_due.push(Reverse((at, id)));
     }
 
-    /// Takes over the leased rows after `cursor` whose ends other processes of ours have recorded.
-    /// `false`: a program that is not ours has written others, which only [`Self::absorb`] can
-    /// take over.
-    pub(crate) fn follow(&mut self, conn: &Connection, cursor: Revision) -> rusqlite::Result<bool> {
+    /// Loads the deadlines that peers recorded for rows after `cursor`. Returns `false` if an
+    /// external process wrote rows without recording them. Those need [`Self::adopt_after`], which
+    /// writes.
+    pub(crate) fn try_load_after(
+        &mut self,
+        conn: &Connection,
+        cursor: Revision,
+    ) -> rusqlite::Result<bool> {
         let unrecorded = format!("SELECT EXISTS (SELECT 1 {UNRECORDED})");
         let mut unrecorded = conn.prepare_cached(&unrecorded)?;
         if unrecorded.query_row([cursor.0], |row| row.get(0))? {
@@ -112,22 +127,22 @@ impl Expiry {
         let mut rows = statement.query([after])?;
         while let Some(row) = rows.next()? {
             let (expires_ms, lease): (i64, i64) = (row.get(1)?, row.get(2)?);
-            self.add(row.get(0)?, now + left(lease, expires_ms, now_ms));
+            self.schedule_row(row.get(0)?, now + remaining_ttl(lease, expires_ms, now_ms));
         }
         Ok(())
     }
 
-    pub(crate) fn add(&mut self, id: i64, at: Instant) {
+    pub(crate) fn schedule_row(&mut self, id: i64, at: Instant) {
         self.due.push(Reverse((at, id)));
     }
 
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let key = self.due.peek().map(|Reverse((at, _))| *at);
         let lease = self.leases_due.peek().map(|Reverse((at, _))| *at);
         key.into_iter().chain(lease).min()
     }
 
-    /// Up to `max` ids whose time has come.
+    /// Removes and returns the ids of up to `max` expired rows.
     pub(crate) fn take_due(&mut self, now: Instant, max: usize) -> Vec<i64> {
         let mut ids = Vec::new();
         let is_due = |Reverse((at, _)): &Reverse<(Instant, i64)>| *at <= now;
@@ -137,13 +152,13 @@ impl Expiry {
         ids
     }
 
-    /// Up to `max` leases whose time has come, with their ends as the table had them.
+    /// Removes and returns up to `max` expired leases, each with its `expires_ms`.
     pub(crate) fn take_due_leases(&mut self, now: Instant, max: usize) -> Vec<(LeaseId, i64)> {
         let mut due = Vec::new();
         let is_due = |Reverse((at, _)): &Reverse<(Instant, LeaseId)>| *at <= now;
         while due.len() < max && self.leases_due.peek().is_some_and(is_due) {
             let Some(Reverse((at, id))) = self.leases_due.pop() else { break };
-            // Granted anew: that has its own place in the queue.
+            // Skip stale entries. A renewed lease has a later entry in the queue.
             if self.leases.get(&id).is_some_and(|(_, end)| *end == at)
                 && let Some((expires_ms, _)) = self.leases.remove(&id)
             {
@@ -154,8 +169,8 @@ impl Expiry {
     }
 }
 
-/// Forgets what lease the rows were under that are gone.
-pub(crate) fn forget_leased(conn: &Connection) -> rusqlite::Result<()> {
+/// Deletes the `fp_leased` entries of rows that no longer exist.
+pub(crate) fn prune_leased(conn: &Connection) -> rusqlite::Result<()> {
     let orphans = "DELETE FROM fp_leased WHERE id NOT IN (SELECT id FROM kine)";
     conn.prepare_cached(orphans)?.execute([])?;
     Ok(())
@@ -168,22 +183,22 @@ fn adopt(conn: &Connection, after: Revision) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// Leased rows up to `head` need not be looked for again.
-pub(crate) fn note_seen(conn: &Connection, head: Revision) -> rusqlite::Result<()> {
+/// Records that rows up to `head` do not need to be scanned for TTLs again.
+pub(crate) fn record_scanned(conn: &Connection, head: Revision) -> rusqlite::Result<()> {
     let upsert = "INSERT INTO fp_meta (name, value) VALUES (?1, ?2) \
                   ON CONFLICT DO UPDATE SET value = excluded.value WHERE value != excluded.value";
-    conn.prepare_cached(upsert)?.execute(params![SEEN, head.0])?;
+    conn.prepare_cached(upsert)?.execute(params![SCANNED_UP_TO, head.0])?;
     Ok(())
 }
 
-/// What is left of a time to live; a clock that stepped gives nothing more than that.
-pub(crate) fn left(ttl_secs: i64, expires_ms: i64, now_ms: i64) -> Duration {
+/// Returns the remaining time, capped at the TTL in case the wall clock was set back.
+pub(crate) fn remaining_ttl(ttl_secs: i64, expires_ms: i64, now_ms: i64) -> Duration {
     let ttl_ms = ttl_secs.saturating_mul(1000);
     let left_ms = expires_ms.saturating_sub(now_ms).clamp(0, ttl_ms);
     Duration::from_millis(left_ms.unsigned_abs())
 }
 
-/// The wall clock, in milliseconds since 1970.
+/// Returns the wall clock time in milliseconds since the Unix epoch.
 pub(crate) fn wall_ms() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_millis()).unwrap_or(i64::MAX)

@@ -1,7 +1,7 @@
-//! What watchers read from: a ring of the last commits, bounded in bytes.
+//! Delivers commits to watchers through a size-limited ring buffer.
 //!
-//! Invariant: the ring holds every event after its floor, in order, whole commits only. A watcher
-//! below the floor reads pages of the table until it is above it again.
+//! Invariant: the ring contains every event after its `floor` revision, in order and as whole
+//! commits. A watcher below the floor reads from the table until it has caught up.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use fp_store::{Batch, Error, Event};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-/// About how many events a batch from the ring has at most; a commit is never split.
+/// A soft limit on the events in a batch from the ring. A commit is never split.
 const BATCH_EVENTS_MAX: usize = 2_000;
-/// What an event costs beside its key and values.
+/// The estimated size of an event, excluding its key and values.
 const EVENT_BYTES: usize = 160;
 
 pub(crate) struct Hub {
     ring: RwLock<Ring>,
     pub(crate) head: watch::Sender<Head>,
-    /// Turns true with `head.closed`. It is a channel of its own, so that tasks that only wait for
-    /// the end do not wake on every commit.
-    ended: watch::Sender<bool>,
+    /// Mirrors `head.closed`. This separate channel keeps tasks that only wait for shutdown from
+    /// waking on every commit.
+    is_closed: watch::Sender<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -32,7 +32,7 @@ pub(crate) struct Head {
 
 struct Ring {
     commits: VecDeque<Arc<Commit>>,
-    /// Every event after this revision is here.
+    /// The ring contains every event after this revision.
     floor: Revision,
     n_bytes: usize,
     bytes_max: usize,
@@ -44,10 +44,10 @@ struct Commit {
     n_bytes: usize,
 }
 
-pub(crate) enum Found {
+pub(crate) enum RingLookup {
     Batch(Batch),
     UpToDate,
-    /// The ring no longer has it.
+    /// The next events have been evicted from the ring.
     Behind,
 }
 
@@ -55,7 +55,7 @@ impl Hub {
     pub(crate) fn new(head: Revision, bytes_max: usize) -> Self {
         let ring = Ring { commits: VecDeque::new(), floor: head, n_bytes: 0, bytes_max };
         let (head, _) = watch::channel(Head { revision: head, closed: false });
-        Self { ring: RwLock::new(ring), head, ended: watch::Sender::new(false) }
+        Self { ring: RwLock::new(ring), head, is_closed: watch::Sender::new(false) }
     }
 
     pub(crate) fn head(&self) -> Result<Revision, Error> {
@@ -63,7 +63,7 @@ impl Hub {
         if head.closed { Err(Error::closed()) } else { Ok(head.revision) }
     }
 
-    /// Shows what has been committed up to `last`.
+    /// Publishes the events committed up to `last`.
     pub(crate) fn publish(&self, events: Vec<Event>, last: Revision) {
         let n_bytes = events.iter().map(size_bytes).sum();
         let commit = Arc::new(Commit { events, last, n_bytes });
@@ -72,57 +72,57 @@ impl Hub {
         drop(dropped);
     }
 
-    /// Shows that `last` is committed without its events, which are too many to keep: every
-    /// watcher reads them from the table.
+    /// Advances to `last` without publishing the events, for example because there are too many.
+    /// Watchers read them from the table.
     pub(crate) fn skip_to(&self, last: Revision) {
         let dropped = self.ring.write().clear(last);
         self.head.send_modify(|head| head.revision = last);
         drop(dropped);
     }
 
-    /// Forgets what it has shown, to free memory. Watchers that still need it read the table.
-    pub(crate) fn forget(&self) {
+    /// Empties the ring to free memory. Watchers that still need its events read the table.
+    pub(crate) fn clear(&self) {
         let last = self.head.borrow().revision;
         drop(self.ring.write().clear(last));
     }
 
-    /// Waits until `revision` has been shown.
-    pub(crate) async fn reaches(&self, revision: Revision) -> Result<(), Error> {
+    /// Waits until `revision` has been published.
+    pub(crate) async fn wait_for(&self, revision: Revision) -> Result<(), Error> {
         let mut head = self.head.subscribe();
         let reached = head.wait_for(|head| head.closed || head.revision >= revision).await;
         let closed_now = reached.map_or(true, |head| head.closed);
         if closed_now { Err(Error::closed()) } else { Ok(()) }
     }
 
-    /// Waits until it is closed.
+    /// Waits until the hub is closed.
     pub(crate) async fn closed(&self) {
         // The sender lives as long as `self`.
-        let _ = self.ended.subscribe().wait_for(|ended| *ended).await;
+        let _ = self.is_closed.subscribe().wait_for(|is_closed| *is_closed).await;
     }
 
     pub(crate) fn close(&self) {
         self.head.send_modify(|head| head.closed = true);
-        self.ended.send_replace(true);
+        self.is_closed.send_replace(true);
     }
 
-    pub(crate) fn find(&self, prefix: &str, cursor: Revision) -> Found {
+    pub(crate) fn find(&self, prefix: &str, cursor: Revision) -> RingLookup {
         let commits = {
             let ring = self.ring.read();
             if cursor < ring.floor {
-                return Found::Behind;
+                return RingLookup::Behind;
             }
             ring.after(cursor)
         };
-        let Some(last) = commits.last() else { return Found::UpToDate };
-        let wanted =
+        let Some(last) = commits.last() else { return RingLookup::UpToDate };
+        let is_match =
             |event: &&Event| event.row.revision > cursor && event.row.key.starts_with(prefix);
-        let events = commits.iter().flat_map(|commit| &commit.events).filter(wanted);
-        Found::Batch(Batch { events: events.cloned().collect(), progress: last.last })
+        let events = commits.iter().flat_map(|commit| &commit.events).filter(is_match);
+        RingLookup::Batch(Batch { events: events.cloned().collect(), progress: last.last })
     }
 }
 
 impl Ring {
-    /// Returns what fell out, to be freed outside the lock.
+    /// Appends a commit. Returns the evicted commits so that they can be freed outside the lock.
     fn push(&mut self, commit: Arc<Commit>) -> Vec<Arc<Commit>> {
         self.n_bytes += commit.n_bytes;
         self.commits.push_back(commit);
@@ -144,12 +144,12 @@ impl Ring {
     fn after(&self, cursor: Revision) -> Vec<Arc<Commit>> {
         let start = self.commits.partition_point(|commit| commit.last <= cursor);
         let mut n_events = 0;
-        let few = |commit: &&Arc<Commit>| {
+        let within_limit = |commit: &&Arc<Commit>| {
             let take = n_events < BATCH_EVENTS_MAX;
             n_events += commit.events.len();
             take
         };
-        self.commits.range(start..).take_while(few).cloned().collect()
+        self.commits.range(start..).take_while(within_limit).cloned().collect()
     }
 }
 

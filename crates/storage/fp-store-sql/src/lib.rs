@@ -1,29 +1,36 @@
-//! kine's table on SQLite and PostgreSQL: group commit, ordered watch, compaction, TTL.
+//! Stores that use kine's table on SQLite and PostgreSQL, with group commit, ordered watches,
+//! compaction and TTLs.
 //!
-//! This file and its siblings are the store on SQLite, and what both share; `postgres` is the
-//! other.
+//! The PostgreSQL store is in `postgres`. The other modules contain the SQLite store and shared
+//! code.
 //!
-//! One thread owns the connection that writes. It takes every transaction that has queued, makes
-//! them one SQLite transaction, and answers them all after one `COMMIT` with `synchronous=FULL`:
-//! many writers share an fsync, and revision order is commit order. What is committed goes to
-//! watchers through a ring that is bounded in bytes; who falls behind it reads the table.
-//! Several processes may have one file open (`peers`): they write by turns, tell each other of
-//! commits, and none is served what is older than what another has acknowledged.
+//! On SQLite, one thread owns the write connection. It combines all queued transactions into one
+//! SQLite transaction and replies to their callers after a single `COMMIT` with `synchronous=FULL`.
+//! Many writers thus share one fsync, and revisions follow commit order. Watchers get committed
+//! events from a size-limited ring buffer, or from the table if they fall behind.
 //!
-//! Invariants: revision = row id, never reused (`sqlite_sequence` remembers it past compaction);
-//! nothing is answered or published before it is durable, nor written to a file that has left its
-//! path; after a failed sync nothing is acknowledged until the file is opened again. kine reads and
-//! writes the table before and after us; what the table cannot hold lies in tables named `fp_...`,
-//! which kine ignores.
-//! Deliberately absent: what a key means; two hosts on one file, which SQLite's WAL cannot serve.
+//! Several processes can share a file (see `peers`). They take turns writing and notify each other
+//! of commits, so no read misses a write that another process has acknowledged. Several hosts
+//! cannot share a file, because SQLite's WAL does not support that.
+//!
+//! Invariants:
+//! - A revision is a row id and is never reused. `sqlite_sequence` preserves the highest id across
+//!   compaction.
+//! - Nothing is acknowledged or published before it is durable.
+//! - Nothing is written to a file that has been moved, replaced or deleted.
+//! - After a failed sync, nothing is acknowledged until the file is reopened.
+//! - The table stays compatible with kine in both directions. Additional data goes into `fp_*`
+//!   tables, which kine ignores.
+//!
+//! Out of scope: the meaning of keys.
 
 mod compact;
 mod expiry;
+mod file_identity;
 mod hub;
 mod lock;
 mod open;
 mod peers;
-mod place;
 mod postgres;
 mod queue;
 mod readers;
@@ -38,36 +45,36 @@ mod writer;
 
 use std::time::Duration;
 
-use crate::compact::Window;
+use crate::compact::CompactionPolicy;
 
 pub use open::OpenError;
 pub use postgres::{
     Dsn, DsnError, PostgresError, PostgresLoad, PostgresSnapshot, PostgresStore, TlsFiles,
-    shown_dsn,
+    redact_dsn,
 };
 pub use schema::TABLE_VERSION;
 pub use sqlite::SqliteStore;
-pub use tools::{Fault, PrefixUsage, SqliteLoad, SqliteSnapshot, Tally, ToolError, Usage};
+pub use tools::{Inconsistency, PrefixUsage, SqliteLoad, SqliteSnapshot, Tally, ToolError, Usage};
 
-/// How much a store keeps, wherever it is.
+/// Resource and compaction settings for both backends.
 #[derive(Clone, Copy, Debug)]
 pub struct Tuning {
-    /// Connections that read. On SQLite each has a page cache of about one MiB; on PostgreSQL two
-    /// more write and listen.
+    /// The number of read connections. On SQLite, each has its own page cache. PostgreSQL uses two
+    /// more connections, for writing and listening.
     pub n_readers: usize,
-    /// The most bytes of recent events that are kept in memory for watchers.
+    /// The maximum size of the recent events kept in memory for watchers.
     pub ring_bytes_max: usize,
-    /// How often history is looked at for compaction; `None` compacts only when told to.
+    /// How often background compaction runs. `None` disables it.
     pub compact_interval: Option<Duration>,
-    /// Background compaction keeps at least this much time of history...
+    /// How long background compaction keeps history, at a minimum.
     pub compact_keep: Duration,
-    /// ... and at least so many revisions (kine keeps 1000).
+    /// The minimum number of revisions that background compaction keeps. kine keeps 1000.
     pub compact_keep_revisions: u32,
 }
 
 impl Tuning {
-    fn window(&self) -> Window {
-        let (every, keep) = (self.compact_interval, self.compact_keep);
-        Window { every, keep, keep_revisions: self.compact_keep_revisions }
+    fn compaction_policy(&self) -> CompactionPolicy {
+        let (interval, keep) = (self.compact_interval, self.compact_keep);
+        CompactionPolicy { interval, keep, keep_revisions: self.compact_keep_revisions }
     }
 }

@@ -1,5 +1,5 @@
-//! The lock file beside the database: stores share it, a tool that needs the file alone has it
-//! alone.
+//! The lock file next to the database. Stores take a shared lock, and tools that need sole access
+//! take an exclusive one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -8,17 +8,17 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
+use crate::file_identity::sibling_path;
 use crate::peers;
-use crate::place::beside;
 
-/// Held for as long as the file is open. The kernel lets go of it when the process ends, however
-/// it ends; the lock file itself stays, because removing it would race with the next holder.
+/// A lock that is held while the database is open. The kernel releases it when the process exits
+/// for any reason. The lock file is never removed, because that would race with the next holder.
 pub(crate) struct FileLock {
     _file: File,
 }
 
 pub(crate) enum LockError {
-    /// Process ids of the holders, as far as they could be read.
+    /// The lock is taken. `pids` lists the holders that could be identified.
     Held {
         pids: Vec<u32>,
     },
@@ -26,18 +26,18 @@ pub(crate) enum LockError {
 }
 
 impl FileLock {
-    /// For a store: others may be open beside it.
+    /// Takes a shared lock, which allows other stores to open the database.
     pub(crate) fn shared(database: &Path) -> Result<Self, LockError> {
         Self::take(database, FlockOperation::NonBlockingLockShared)
     }
 
-    /// For a tool that nobody may disturb.
-    pub(crate) fn alone(database: &Path) -> Result<Self, LockError> {
+    /// Takes an exclusive lock.
+    pub(crate) fn exclusive(database: &Path) -> Result<Self, LockError> {
         Self::take(database, FlockOperation::NonBlockingLockExclusive)
     }
 
     fn take(database: &Path, operation: FlockOperation) -> Result<Self, LockError> {
-        let path = beside(database, ".lock").map_err(LockError::Io)?;
+        let path = sibling_path(database, ".lock").map_err(LockError::Io)?;
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false).mode(0o600);
         let mut file = options.open(path).map_err(LockError::Io)?;
@@ -58,7 +58,7 @@ impl FileLock {
     }
 }
 
-/// In place: a full disk has no new block for it.
+/// Overwrites the file in place, because a full disk could not allocate a new block.
 fn write_pid(file: &File) -> io::Result<()> {
     let pid = format!("{}\n", std::process::id());
     file.write_all_at(pid.as_bytes(), 0)?;

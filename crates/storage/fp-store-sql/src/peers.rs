@@ -1,20 +1,22 @@
-//! The other processes of ours that have the file open: whose turn it is to write, how far all of
-//! them have come, and a word to them after a commit.
+//! Coordinates the Ferroplane processes (peers) that share a SQLite file. They share a write lock
+//! and the head revision, and notify each other after commits.
 //!
-//! All of it lies in the folder `<file>.peers`: the locks `next` and `turn`, the number `head`, and
-//! a socket of each process, named `<pid>-<random>.sock`.
+//! All state is in the directory `<file>.peers`: the lock files `next` and `turn`, the `head` file,
+//! and one socket per process, named `<pid>-<random>.sock`.
 //!
-//! Invariants: whatever of ours writes to the database holds the turn from before it begins until
-//! after its commit; `head` is the revision of a commit, is written with the turn held, before
-//! anybody is answered or shown what it stands for, and so is never behind what anybody has seen.
-//! A word may get lost, and nothing but time is lost with it: who has peers also looks by itself.
-//! Deliberately absent: programs that are not ours. They take no turn and say no word; SQLite's own
-//! locks keep them apart from us.
+//! Invariants:
+//! - A peer holds the write lock from before it starts a transaction until after the commit.
+//! - `head` always contains the revision of a commit. It is updated under the write lock before the
+//!   commit is acknowledged or published, so no client can have seen a newer revision.
+//! - A lost notification only causes a delay, because a store with peers also polls.
+//!
+//! External processes such as kine neither take the write lock nor send notifications. SQLite's own
+//! locks isolate them from us.
 
-mod folder;
+mod dir;
 mod head;
 mod notify;
-mod turn;
+mod write_lock;
 
 use std::io;
 use std::path::Path;
@@ -23,24 +25,23 @@ use std::time::Duration;
 
 use fp_base::Revision;
 
-use crate::peers::folder::Folder;
-pub(crate) use crate::peers::folder::pids;
-pub(crate) use crate::peers::head::{HeadFile, Told};
+use crate::peers::dir::PeersDir;
+pub(crate) use crate::peers::dir::pids;
+pub(crate) use crate::peers::head::{HeadFile, HeadRecord};
 pub(crate) use crate::peers::notify::{Listener, Notifier};
-pub(crate) use crate::peers::turn::{Turn, Turns};
+pub(crate) use crate::peers::write_lock::{WriteGuard, WriteLock};
 
-/// What a store has of them.
+/// A store's handles for coordinating with its peers.
 pub(crate) struct Peers {
-    pub(crate) turns: Arc<Turns>,
+    pub(crate) write_lock: Arc<WriteLock>,
     pub(crate) head: HeadFile,
     pub(crate) notifier: Notifier,
-    /// `None` where there can be no socket: then the store looks by itself, and often.
+    /// `None` if no socket could be created. The store then polls more often.
     pub(crate) listener: Option<Listener>,
 }
 
-/// What stands in the way of joining.
 pub(crate) enum JoinError {
-    /// Somebody holds the turn and does not let go of it.
+    /// Timed out waiting for the write lock.
     Busy,
     Io(io::Error),
 }
@@ -52,34 +53,39 @@ impl From<io::Error> for JoinError {
 }
 
 impl Peers {
-    /// Joins those who have the database open. The turn is the caller's: with it the database is
-    /// prepared and read, and then [`Peers::arrived`] is told.
-    pub(crate) fn join(database: &Path, patience: Duration) -> Result<(Self, Turn), JoinError> {
-        let folder = Arc::new(Folder::open(database)?);
-        let turns = Arc::new(Turns::open(&folder)?);
-        let head = HeadFile::open(&folder)?;
-        let turn = turns.take(patience)?.ok_or(JoinError::Busy)?;
-        // With the turn held no other process is between making its socket and listening to it.
-        folder.remove_dead_sockets();
-        let listener = match Listener::bind(folder.clone()) {
+    /// Joins the database's peers and returns with the write lock held. The caller prepares and
+    /// reads the database under that lock, then calls [`Peers::announce`].
+    pub(crate) fn join(
+        database: &Path,
+        timeout: Duration,
+    ) -> Result<(Self, WriteGuard), JoinError> {
+        let dir = Arc::new(PeersDir::open(database)?);
+        let write_lock = Arc::new(WriteLock::open(&dir)?);
+        let head = HeadFile::open(&dir)?;
+        let guard = write_lock.acquire(timeout)?.ok_or(JoinError::Busy)?;
+        // While we hold the write lock, no other process can be halfway through binding its socket.
+        dir.remove_dead_sockets();
+        let listener = match Listener::bind(dir.clone()) {
             Ok(listener) => Some(listener),
             Err(e) => {
-                tracing::warn!(error = %e, "no socket beside the database: other servers are followed by looking");
+                tracing::warn!(error = %e, "cannot create a socket next to the database: polling for commits by other \
+                     servers");
                 None
             }
         };
-        let own = listener.as_ref().map(|listener| listener.name().to_owned());
-        let notifier = Notifier::new(folder, own);
-        Ok((Self { turns, head, notifier, listener }, turn))
+        let own_socket = listener.as_ref().map(|listener| listener.name().to_owned());
+        let notifier = Notifier::new(dir, own_socket);
+        Ok((Self { write_lock, head, notifier, listener }, guard))
     }
 
-    /// Makes the arrival known: with the next turn that anybody takes, and at once by a word.
-    pub(crate) fn arrived(&mut self, turn: &Turn, newest: Revision) -> io::Result<()> {
-        // After a power loss the file may hold anything.
-        let n_arrivals = self.head.read().map_or(1, |told| told.n_arrivals.wrapping_add(1));
-        self.head.write(turn, Told { head: newest, n_arrivals })?;
-        self.notifier.update(n_arrivals);
-        self.notifier.ring();
+    /// Announces this process. Peers notice when they get the notification, or at the latest when
+    /// they next take the write lock.
+    pub(crate) fn announce(&mut self, guard: &WriteGuard, newest: Revision) -> io::Result<()> {
+        // The file may be corrupt after a power loss.
+        let n_joins = self.head.read().map_or(1, |record| record.n_joins.wrapping_add(1));
+        self.head.write(guard, HeadRecord { head: newest, n_joins })?;
+        self.notifier.update(n_joins);
+        self.notifier.notify();
         Ok(())
     }
 }

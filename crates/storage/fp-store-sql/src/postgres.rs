@@ -1,14 +1,18 @@
-//! kine's table on PostgreSQL, shared with other servers, ours and kine's.
+//! A store that uses kine's table on PostgreSQL. Other Ferroplane and kine servers may share the
+//! table.
 //!
-//! One task writes: it takes every transaction that has queued, makes them one PostgreSQL
-//! transaction behind an advisory lock, and answers them all after its commit. The same task
-//! follows what others commit, and shows it in order once it is settled (`settle`). Others are told
-//! by NOTIFY on a connection of its own after the commit, and poll besides.
+//! A single task writes. It combines all queued transactions into one PostgreSQL transaction under
+//! an advisory lock, and replies to their callers after the commit. The same task reads the commits
+//! of other servers and publishes them in order once they are settled (see `settle`). Servers
+//! announce commits with NOTIFY on a separate connection, and also poll.
 //!
-//! Invariants: revision = row id; what is shown to watchers has no gap that could still be filled;
-//! nothing is answered before its commit is durable; without a connection nothing is answered as if
-//! it were fresh.
-//! Deliberately absent: reading from a standby; rows that fill gaps.
+//! Invariants:
+//! - A revision is a row id.
+//! - Events are never published past a gap that a transaction could still fill.
+//! - A write is only acknowledged once it is durable.
+//! - Without a connection, reads fail instead of returning stale data.
+//!
+//! This store neither reads from standbys nor inserts rows to fill gaps.
 
 mod dsn;
 mod head_task;
@@ -41,13 +45,13 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 use tokio_postgres::Notification;
 
-pub use self::dsn::{Dsn, DsnError, TlsFiles, shown_dsn};
-use self::heads::Heads;
+pub use self::dsn::{Dsn, DsnError, TlsFiles, redact_dsn};
+use self::heads::HeadReader;
 pub use self::load::PostgresLoad;
-use self::open::Opened;
+use self::open::OpenDatabase;
 pub use self::open::PostgresError;
-use self::session::{Link, OnNotification, Owned, Purpose, unread};
-use self::shared::{SETTLE_PATIENCE, Shared, bound, check_compacted, newest, range_end};
+use self::session::{ConnectionPurpose, ManagedConnection, OnNotification, OwnedTask, read_error};
+use self::shared::{SETTLE_TIMEOUT, Shared, bound, check_compacted, newest_row, range_end};
 pub use self::snapshot::PostgresSnapshot;
 use self::sql::Sql;
 use crate::hub::Hub;
@@ -55,28 +59,29 @@ use crate::queue::Queue;
 use crate::watcher::{Log, SqlWatcher};
 use crate::{Tuning, record};
 
-/// Reads that run at the same time; they share the connections.
+/// The maximum number of concurrent reads, across all read connections.
 const READS_MAX: usize = 64;
-/// How often a list of the newest state starts over when compaction overtakes it.
+/// The maximum number of attempts to list the newest state when compaction removes the revision
+/// being read.
 const LIST_TRIES_MAX: usize = 3;
-/// The channel of NOTIFY.
+/// The channel for LISTEN and NOTIFY.
 const CHANNEL: &str = "ferroplane_kine";
 
-/// kine's table in a PostgreSQL database.
+/// A store in a PostgreSQL database.
 pub struct PostgresStore {
     shared: Arc<Shared>,
-    writer: Mutex<Option<Owned>>,
-    /// The task that answers for the newest revision, and the one that notifies.
-    _tasks: [Owned; 2],
+    writer: Mutex<Option<OwnedTask>>,
+    /// The tasks that query the head and send notifications.
+    _tasks: [OwnedTask; 2],
 }
 
 impl PostgresStore {
-    /// Connects, and makes what is missing.
+    /// Connects, and creates the database and tables if they are missing.
     pub async fn open(dsn: Dsn, tuning: Tuning) -> Result<Arc<Self>, PostgresError> {
-        let Opened { dsn, tls, sequence, head, compacted } = open::open(dsn).await?;
+        let OpenDatabase { dsn, tls, sequence, head, compacted } = open::open(dsn).await?;
         let committed = Arc::new(Notify::new());
-        // What is told to others names us, so that we need not listen to ourselves.
-        let me: Arc<str> = format!("{:016x}", RandomState::new().hash_one(0)).into();
+        // Notifications carry this id so that we can ignore our own.
+        let server_id: Arc<str> = format!("{:016x}", RandomState::new().hash_one(0)).into();
         let shared = Arc::new_cyclic(|weak: &std::sync::Weak<Shared>| {
             let poke = {
                 let weak = weak.clone();
@@ -87,45 +92,48 @@ impl PostgresStore {
                 }
             };
             let on_session: Arc<dyn Fn() + Send + Sync> = Arc::new(poke.clone());
-            let link = |name, opening: String, listens: bool| {
-                let (poke, on_session, me) = (poke.clone(), on_session.clone(), me.clone());
-                let hear = move |told: &Notification| {
-                    if told.payload() != &*me {
+            let connect = |name, init_sql: String, listens: bool| {
+                let (poke, on_session, server_id) =
+                    (poke.clone(), on_session.clone(), server_id.clone());
+                let handle = move |notification: &Notification| {
+                    if notification.payload() != &*server_id {
                         poke();
                     }
                 };
                 let on_notification: Option<OnNotification> =
-                    listens.then(|| Arc::new(hear) as OnNotification);
-                let purpose = Purpose { name, opening, on_notification, on_session };
-                Link::open(dsn.clone(), tls.clone(), purpose)
+                    listens.then(|| Arc::new(handle) as OnNotification);
+                let purpose = ConnectionPurpose { name, init_sql, on_notification, on_session };
+                ManagedConnection::open(dsn.clone(), tls.clone(), purpose)
             };
             let n_readers = tuning.n_readers.max(1);
             Shared {
                 hub: Hub::new(head, tuning.ring_bytes_max),
                 queue: Queue::new(),
-                heads: Heads::new(),
-                writing: link("write", String::new(), false),
-                listening: Arc::new(link("listen", format!("LISTEN {CHANNEL}"), true)),
-                readers: (0..n_readers).map(|_| link("read", String::new(), false)).collect(),
+                head_reader: HeadReader::new(),
+                write_conn: connect("write", String::new(), false),
+                listen_conn: Arc::new(connect("listen", format!("LISTEN {CHANNEL}"), true)),
+                readers: (0..n_readers).map(|_| connect("read", String::new(), false)).collect(),
                 next_reader: AtomicUsize::new(0),
-                turns: Semaphore::new(READS_MAX),
+                read_permits: Semaphore::new(READS_MAX),
             }
         });
-        // The server has just answered; if it is gone by now, calls say so.
+        // The server was reachable a moment ago. If it has gone down since, later calls report
+        // that.
         let up = async {
-            shared.writing.up().await;
+            shared.write_conn.wait_connected().await;
             for reader in &shared.readers {
-                reader.up().await;
+                reader.wait_connected().await;
             }
-            shared.listening.up().await;
+            shared.listen_conn.wait_connected().await;
         };
-        let _ = timeout(SETTLE_PATIENCE, up).await;
-        let window = tuning.window();
-        let seed = writer::Seed { sequence, head, compacted, window, committed: committed.clone() };
-        let writer = Owned::spawn(writer::run(shared.clone(), seed));
+        let _ = timeout(SETTLE_TIMEOUT, up).await;
+        let policy = tuning.compaction_policy();
+        let init =
+            writer::WriterInit { sequence, head, compacted, policy, committed: committed.clone() };
+        let writer = OwnedTask::spawn(writer::run(shared.clone(), init));
         let tasks = [
-            Owned::spawn(head_task::answer(shared.clone())),
-            Owned::spawn(notify(shared.listening.clone(), committed, me)),
+            OwnedTask::spawn(head_task::serve(shared.clone())),
+            OwnedTask::spawn(notify(shared.listen_conn.clone(), committed, server_id)),
         ];
         Ok(Arc::new(Self { shared, writer: Mutex::new(Some(writer)), _tasks: tasks }))
     }
@@ -134,10 +142,10 @@ impl PostgresStore {
         let shared = &self.shared;
         shared.queue.abandon("it is closed");
         shared.hub.close();
-        shared.heads.close();
-        shared.writing.stop();
-        shared.listening.stop();
-        shared.readers.iter().for_each(Link::stop);
+        shared.head_reader.close();
+        shared.write_conn.stop();
+        shared.listen_conn.stop();
+        shared.readers.iter().for_each(ManagedConnection::stop);
     }
 }
 
@@ -147,16 +155,16 @@ impl Drop for PostgresStore {
     }
 }
 
-/// Tells the other servers that something is committed. Commits during a NOTIFY share the next one.
-async fn notify(link: Arc<Link>, committed: Arc<Notify>, me: Arc<str>) {
-    let tell = format!("NOTIFY {CHANNEL}, '{me}'");
+/// Notifies other servers of commits. Commits made during a NOTIFY share the next one.
+async fn notify(conn: Arc<ManagedConnection>, committed: Arc<Notify>, server_id: Arc<str>) {
+    let sql = format!("NOTIFY {CHANNEL}, '{server_id}'");
     loop {
         committed.notified().await;
-        if let Ok(session) = link.session()
-            && let Err(e) = session.client.batch_execute(&tell).await
+        if let Ok(session) = conn.session()
+            && let Err(e) = session.client.batch_execute(&sql).await
         {
-            // The others poll.
-            tracing::debug!(error = %error_chain(&e), "notify");
+            // Not fatal, because the other servers also poll.
+            tracing::debug!(error = %error_chain(&e), "cannot notify other servers");
         }
     }
 }
@@ -165,19 +173,19 @@ async fn notify(link: Arc<Link>, committed: Arc<Notify>, me: Arc<str>) {
 impl Store for PostgresStore {
     async fn head(&self) -> Result<Revision, Error> {
         self.shared.hub.head()?;
-        self.shared.heads.newest().await
+        self.shared.head_reader.newest().await
     }
 
     async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error> {
         check_key(key)?;
-        self.shared.readable(at).await?;
-        let upto = if at == Revision::ZERO { i64::MAX } else { at.0 };
-        let (session, _turn) = self.shared.reading().await?;
-        let row = session.client.query_one(session.sql(Sql::Get), &[&key, &upto]).await;
-        let row = row.map_err(unread)?;
+        self.shared.wait_readable(at).await?;
+        let up_to = if at == Revision::ZERO { i64::MAX } else { at.0 };
+        let (session, _permit) = self.shared.acquire_reader().await?;
+        let row = session.client.query_one(session.sql(Sql::Get), &[&key, &up_to]).await;
+        let row = row.map_err(read_error)?;
         check_compacted(at, Revision(row.get(0)))?;
         let found = row.get::<_, Option<i64>>(1).filter(|_| record::is_key(key));
-        Ok(found.and_then(|_| newest(&row, 1).into_row(&key.into())))
+        Ok(found.and_then(|_| newest_row(&row, 1).into_row(&key.into())))
     }
 
     async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error> {
@@ -202,9 +210,9 @@ impl Store for PostgresStore {
     }
 
     async fn size_bytes(&self) -> Result<Option<u64>, Error> {
-        let (session, _turn) = self.shared.reading().await?;
+        let (session, _permit) = self.shared.acquire_reader().await?;
         let size = "SELECT pg_total_relation_size('kine')";
-        let row = session.client.query_one(size, &[]).await.map_err(unread)?;
+        let row = session.client.query_one(size, &[]).await.map_err(read_error)?;
         Ok(Some(row.get::<_, i64>(0).unsigned_abs()))
     }
 
@@ -213,28 +221,28 @@ impl Store for PostgresStore {
     }
 
     async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
-        let (session, _turn) = self.shared.reading().await?;
+        let (session, _permit) = self.shared.acquire_reader().await?;
         let found = session.client.query_opt(session.sql(Sql::Lease), &[&id]).await;
-        let Some(row) = found.map_err(unread)? else { return Ok(None) };
-        let left_ms: i64 = row.get(1);
+        let Some(row) = found.map_err(read_error)? else { return Ok(None) };
+        let remaining_ms: i64 = row.get(1);
         let ttl_secs = u32::try_from(row.get::<_, i64>(0)).unwrap_or(u32::MAX);
-        let left = Duration::from_millis(left_ms.unsigned_abs());
-        Ok((left_ms > 0).then_some(Lease { ttl_secs, left }))
+        let remaining = Duration::from_millis(remaining_ms.unsigned_abs());
+        Ok((remaining_ms > 0).then_some(Lease { ttl_secs, remaining }))
     }
 
     async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error> {
-        let (session, _turn) = self.shared.reading().await?;
-        let found = session.client.query(session.sql(Sql::Under), &[&vec![id]]).await;
-        let found = found.map_err(unread)?;
+        let (session, _permit) = self.shared.acquire_reader().await?;
+        let found = session.client.query(session.sql(Sql::LeaseKeys), &[&vec![id]]).await;
+        let found = found.map_err(read_error)?;
         let mut keys: Vec<_> = found.iter().map(|row| Key::from(row.get::<_, &str>(0))).collect();
         keys.sort_unstable();
         Ok(keys)
     }
 
     async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        let (session, _turn) = self.shared.reading().await?;
+        let (session, _permit) = self.shared.acquire_reader().await?;
         let found = session.client.query(session.sql(Sql::LeaseIds), &[]).await;
-        Ok(found.map_err(unread)?.iter().map(|row| row.get(0)).collect())
+        Ok(found.map_err(read_error)?.iter().map(|row| row.get(0)).collect())
     }
 
     async fn watch(&self, prefix: &str, from: Revision) -> Result<Box<dyn Watcher>, Error> {
@@ -244,27 +252,27 @@ impl Store for PostgresStore {
     }
 
     async fn compact(&self, at: Revision) -> Result<Revision, Error> {
-        self.shared.settled(at).await?;
+        self.shared.wait_settled(at).await?;
         self.shared.queue.compact(at).await
     }
 
     async fn compacted(&self) -> Result<Revision, Error> {
         self.shared.hub.head()?;
-        let (session, _turn) = self.shared.reading().await?;
+        let (session, _permit) = self.shared.acquire_reader().await?;
         let row = session.client.query_one(session.sql(Sql::Compacted), &[]).await;
-        Ok(Revision(row.map_err(unread)?.get(0)))
+        Ok(Revision(row.map_err(read_error)?.get(0)))
     }
 
-    async fn ended(&self) -> String {
+    async fn stopped(&self) -> String {
         self.shared.hub.closed().await;
-        self.shared.queue.refusal()
+        self.shared.queue.close_reason()
     }
 
     async fn close(&self) {
         self.shared.queue.close("it is closed");
         let writer = self.writer.lock().take();
         if let Some(mut writer) = writer {
-            writer.ended().await;
+            writer.join().await;
         }
         self.stop();
     }

@@ -1,7 +1,7 @@
-//! The queue before the writer: bounded in bytes, taken whole.
+//! The writer's work queue. It is limited by size, and the writer always drains it completely.
 //!
-//! Invariant: a job that is refused or found in a closed queue was not begun, so its answer is
-//! `Unavailable`, never `Unknown`.
+//! Invariant: a job that is rejected or left in a closed queue was never started, so it fails with
+//! `Unavailable` and never with `Unknown`.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,62 +13,62 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::record;
 
-/// The longest wait for company.
-const GATHER_MAX: Duration = Duration::from_millis(1);
+/// The maximum time to wait for more writes to join a commit.
+const BATCH_DELAY_MAX: Duration = Duration::from_millis(1);
 
-/// The most that waits or is being written, in units of [`UNIT_BYTES`]: 64 MiB, 16,384 small
-/// writes.
+/// The limit on queued and in-flight writes, in units of [`UNIT_BYTES`]. This is 64 MiB, or 16,384
+/// small writes.
 const QUEUE_UNITS_MAX: u32 = 16 << 10;
 const UNIT_BYTES: usize = 4 << 10;
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, Error>>;
 
-pub(crate) struct Write {
+pub(crate) struct QueuedWrite {
     pub(crate) txn: Txn,
     pub(crate) reply: Reply<Outcome>,
-    /// Room in the queue, given back with the answer.
-    _room: OwnedSemaphorePermit,
+    /// The queue capacity that this write occupies until it gets its reply.
+    _permit: OwnedSemaphorePermit,
 }
 
 #[derive(Default)]
-pub(crate) struct Taken {
-    pub(crate) writes: Vec<Write>,
+pub(crate) struct PendingWork {
+    pub(crate) writes: Vec<QueuedWrite>,
     pub(crate) compactions: Vec<(Revision, Reply<Revision>)>,
-    /// Somebody else has committed, or may have.
+    /// Whether another process may have committed.
     pub(crate) poked: bool,
-    /// Nothing comes after this.
+    /// Whether the queue is closed, so that no more work follows.
     pub(crate) closed: bool,
 }
 
-/// How many writes the writer would like to commit together, and how long it waits for them.
+/// How many writes the writer tries to commit together, and how long it waits for them.
 #[derive(Clone, Copy)]
-pub(crate) struct Gather {
+pub(crate) struct Batching {
     pub(crate) n_writes: usize,
-    pub(crate) at_most: Duration,
+    pub(crate) max_delay: Duration,
 }
 
 pub(crate) struct Queue {
-    waiting: Mutex<Waiting>,
-    /// Wakes a writer that is a thread ...
+    state: Mutex<State>,
+    /// Wakes the SQLite writer thread.
     wake: Condvar,
-    /// ... and one that is a task.
+    /// Wakes the PostgreSQL writer task.
     notify: Notify,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 #[derive(Default)]
-struct Waiting {
-    jobs: Taken,
-    /// How many writes there must be to wake the writer for; the first job always does.
+struct State {
+    jobs: PendingWork,
+    /// The number of queued writes that wakes the writer. Zero while it waits for the first job.
     wake_at: usize,
-    /// Why nothing is taken any more.
-    refusal: Option<String>,
+    /// Set once the queue is closed.
+    close_reason: Option<String>,
 }
 
 impl Queue {
     pub(crate) fn new() -> Self {
-        let room = Arc::new(Semaphore::new(QUEUE_UNITS_MAX as usize));
-        Self { waiting: Mutex::default(), wake: Condvar::new(), notify: Notify::new(), room }
+        let capacity = Arc::new(Semaphore::new(QUEUE_UNITS_MAX as usize));
+        Self { state: Mutex::default(), wake: Condvar::new(), notify: Notify::new(), capacity }
     }
 
     pub(crate) async fn commit(&self, txn: Txn) -> Result<Outcome, Error> {
@@ -76,29 +76,30 @@ impl Queue {
         record::check_names(&txn)?;
         let units = 1 + txn.size_bytes() / UNIT_BYTES;
         let units = u32::try_from(units).map_or(QUEUE_UNITS_MAX, |n| n.min(QUEUE_UNITS_MAX));
-        let room = self.room.clone().acquire_many_owned(units).await;
-        let room = room.expect("the semaphore is never closed");
-        let (reply, answer) = oneshot::channel();
-        self.push(|jobs| jobs.writes.push(Write { txn, reply, _room: room }))?;
-        // Without an answer the writer panicked with the job in hand.
-        answer.await.unwrap_or(Err(Error::Unknown(None)))
+        let permit = self.capacity.clone().acquire_many_owned(units).await;
+        let permit = permit.expect("the semaphore is never closed");
+        let (reply, response) = oneshot::channel();
+        self.push(|jobs| jobs.writes.push(QueuedWrite { txn, reply, _permit: permit }))?;
+        // The sender is only dropped if the writer panicked while processing the job.
+        response.await.unwrap_or(Err(Error::Unknown(None)))
     }
 
-    /// Compactions are few and asked for one at a time, so they take no room.
+    /// Queues a compaction and waits for it. Compactions are rare and requested one at a time, so
+    /// they do not count towards the limit.
     pub(crate) async fn compact(&self, at: Revision) -> Result<Revision, Error> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.push(|jobs| jobs.compactions.push((at, reply)))?;
-        answer.await.unwrap_or(Err(Error::Unknown(None)))
+        response.await.unwrap_or(Err(Error::Unknown(None)))
     }
 
-    fn push(&self, add: impl FnOnce(&mut Taken)) -> Result<(), Error> {
-        let mut waiting = self.waiting.lock();
-        if let Some(what) = &waiting.refusal {
-            return Err(Error::Unavailable { what: what.clone(), source: None });
+    fn push(&self, add: impl FnOnce(&mut PendingWork)) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        if let Some(reason) = &state.close_reason {
+            return Err(Error::Unavailable { reason: reason.clone(), source: None });
         }
-        add(&mut waiting.jobs);
-        let wakes = waiting.jobs.writes.len() >= waiting.wake_at;
-        drop(waiting);
+        add(&mut state.jobs);
+        let wakes = state.jobs.writes.len() >= state.wake_at;
+        drop(state);
         if wakes {
             self.wake_writer();
         }
@@ -110,42 +111,42 @@ impl Queue {
         self.notify.notify_one();
     }
 
-    /// Asks the writer to look at what others have committed.
+    /// Wakes the writer to check for commits by other processes.
     pub(crate) fn poke(&self) {
-        let mut waiting = self.waiting.lock();
-        if waiting.refusal.is_none() && !std::mem::replace(&mut waiting.jobs.poked, true) {
-            drop(waiting);
+        let mut state = self.state.lock();
+        if state.close_reason.is_none() && !std::mem::replace(&mut state.jobs.poked, true) {
+            drop(state);
             self.wake_writer();
         }
     }
 
-    /// [`Self::take`] for a writer that is a task.
-    pub(crate) async fn next(&self, until: Instant, gather: Gather) -> Taken {
-        self.wait(until, |waiting| !waiting.jobs.is_empty()).await;
-        let wants_company = {
-            let mut waiting = self.waiting.lock();
-            waiting.wake_at = gather.n_writes;
-            !waiting.jobs.writes.is_empty()
+    /// The async version of [`Self::take`].
+    pub(crate) async fn take_async(&self, until: Instant, batching: Batching) -> PendingWork {
+        self.wait(until, |state| !state.jobs.is_empty()).await;
+        let has_writes = {
+            let mut state = self.state.lock();
+            state.wake_at = batching.n_writes;
+            !state.jobs.writes.is_empty()
         };
-        if wants_company {
-            let enough = |waiting: &Waiting| waiting.jobs.writes.len() >= gather.n_writes;
-            self.wait(Instant::now() + gather.at_most, enough).await;
+        if has_writes {
+            let enough = |state: &State| state.jobs.writes.len() >= batching.n_writes;
+            self.wait(Instant::now() + batching.max_delay, enough).await;
         }
-        let mut waiting = self.waiting.lock();
-        waiting.wake_at = 0;
-        Taken { closed: waiting.refusal.is_some(), ..std::mem::take(&mut waiting.jobs) }
+        let mut state = self.state.lock();
+        state.wake_at = 0;
+        PendingWork { closed: state.close_reason.is_some(), ..std::mem::take(&mut state.jobs) }
     }
 
-    /// Waits until `done`, the queue is closed, or `until` has come.
-    async fn wait(&self, until: Instant, done: impl Fn(&Waiting) -> bool) {
+    /// Waits until `done` returns `true`, the queue is closed, or the deadline `until` passes.
+    async fn wait(&self, until: Instant, done: impl Fn(&State) -> bool) {
         loop {
             {
-                let waiting = self.waiting.lock();
-                if done(&waiting) || waiting.refusal.is_some() {
+                let state = self.state.lock();
+                if done(&state) || state.close_reason.is_some() {
                     return;
                 }
             }
-            // A permit of an earlier wake only makes the loop turn once more.
+            // A leftover permit from an earlier wakeup only causes one extra iteration.
             let notified = self.notify.notified();
             if tokio::time::timeout_at(until.into(), notified).await.is_err() {
                 return;
@@ -153,64 +154,67 @@ impl Queue {
         }
     }
 
-    /// Everything that waits, or nothing once `until` has come; `None` waits for ever. With the
-    /// first job at hand it waits a little for company, as `gather` says.
-    pub(crate) fn take(&self, until: Option<Instant>, gather: Gather) -> Taken {
-        let mut waiting = self.waiting.lock();
-        waiting.wake_at = 0;
-        while waiting.jobs.is_empty() && waiting.refusal.is_none() {
+    /// Blocks until there is work or the deadline `until` passes, then drains the queue. After the
+    /// first job arrives, it briefly waits for more writes according to `batching`.
+    pub(crate) fn take(&self, until: Option<Instant>, batching: Batching) -> PendingWork {
+        let mut state = self.state.lock();
+        state.wake_at = 0;
+        while state.jobs.is_empty() && state.close_reason.is_none() {
             match until {
-                Some(until) if self.wake.wait_until(&mut waiting, until).timed_out() => break,
+                Some(until) if self.wake.wait_until(&mut state, until).timed_out() => break,
                 Some(_) => {}
-                None => self.wake.wait(&mut waiting),
+                None => self.wake.wait(&mut state),
             }
         }
-        let end = Instant::now() + gather.at_most;
-        waiting.wake_at = gather.n_writes;
-        while !waiting.jobs.is_empty()
-            && waiting.jobs.writes.len() < gather.n_writes
-            && waiting.refusal.is_none()
-            && !self.wake.wait_until(&mut waiting, end).timed_out()
+        let end = Instant::now() + batching.max_delay;
+        state.wake_at = batching.n_writes;
+        while !state.jobs.is_empty()
+            && state.jobs.writes.len() < batching.n_writes
+            && state.close_reason.is_none()
+            && !self.wake.wait_until(&mut state, end).timed_out()
         {}
-        Taken { closed: waiting.refusal.is_some(), ..std::mem::take(&mut waiting.jobs) }
+        PendingWork { closed: state.close_reason.is_some(), ..std::mem::take(&mut state.jobs) }
     }
 
-    /// The writes that have come meanwhile.
-    pub(crate) fn more_writes(&self) -> Vec<Write> {
-        std::mem::take(&mut self.waiting.lock().jobs.writes)
+    /// Drains the queued writes without waiting.
+    pub(crate) fn drain_writes(&self) -> Vec<QueuedWrite> {
+        std::mem::take(&mut self.state.lock().jobs.writes)
     }
 
-    /// Closes, and refuses what waits too: its writer is gone.
-    pub(crate) fn abandon(&self, what: &str) {
-        self.close(what);
-        let left = std::mem::take(&mut self.waiting.lock().jobs);
-        let refused = || Error::Unavailable { what: what.to_owned(), source: None };
-        // Who no longer waits has dropped the receiver.
-        left.writes.into_iter().for_each(|write| drop(write.reply.send(Err(refused()))));
-        left.compactions.into_iter().for_each(|(_, reply)| drop(reply.send(Err(refused()))));
+    /// Closes the queue and fails all queued jobs. Used when the writer has stopped.
+    pub(crate) fn abandon(&self, reason: &str) {
+        self.close(reason);
+        let pending = std::mem::take(&mut self.state.lock().jobs);
+        let error = || Error::Unavailable { reason: reason.to_owned(), source: None };
+        // The callers may have stopped waiting.
+        pending.writes.into_iter().for_each(|write| drop(write.reply.send(Err(error()))));
+        pending.compactions.into_iter().for_each(|(_, reply)| drop(reply.send(Err(error()))));
     }
 
-    /// Why nothing is taken any more; empty while something is.
-    pub(crate) fn refusal(&self) -> String {
-        self.waiting.lock().refusal.clone().unwrap_or_default()
+    /// Returns why the queue was closed, or an empty string if it is open.
+    pub(crate) fn close_reason(&self) -> String {
+        self.state.lock().close_reason.clone().unwrap_or_default()
     }
 
-    /// Refuses what comes from now on, saying why; the first reason stays.
-    pub(crate) fn close(&self, what: &str) {
-        self.waiting.lock().refusal.get_or_insert_with(|| what.to_owned());
+    /// Rejects all future jobs with `reason`. If the queue is already closed, the first reason is
+    /// kept.
+    pub(crate) fn close(&self, reason: &str) {
+        self.state.lock().close_reason.get_or_insert_with(|| reason.to_owned());
         self.wake_writer();
     }
 }
 
-impl Taken {
+impl PendingWork {
     fn is_empty(&self) -> bool {
         self.writes.is_empty() && self.compactions.is_empty() && !self.poked
     }
 }
 
-/// Those who were answered together come back together, a moment later: without waiting for them
-/// the first would have a sync for itself, and the rest would wait for it. The wait is short
-/// against the sync it saves, and a lone writer never waits.
-pub(crate) fn gathering(n_writes: usize, commit_time: Duration) -> Gather {
-    Gather { n_writes, at_most: (commit_time / 4).min(GATHER_MAX) }
+/// Chooses the batching for the next commit.
+///
+/// Callers that were acknowledged together tend to send their next writes together. Without a
+/// delay, the first would get a sync of its own while the rest wait. The delay is short compared to
+/// the sync it saves, and a lone writer never waits.
+pub(crate) fn batching_after(n_writes: usize, commit_time: Duration) -> Batching {
+    Batching { n_writes, max_delay: (commit_time / 4).min(BATCH_DELAY_MAX) }
 }

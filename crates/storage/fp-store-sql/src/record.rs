@@ -1,22 +1,23 @@
-//! What a row of kine's table means, whichever database holds it.
+//! Interprets the rows of kine's table, for both SQLite and PostgreSQL.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{Error, Event, EventKind, Key, LeaseId, Life, Op, Row, Txn};
+use fp_store::{Error, Event, EventKind, Key, LeaseId, Lifetime, Op, Row, Txn};
 
-/// The row whose `prev_revision` is the compact revision.
+/// The name of the row whose `prev_revision` is the compact revision.
 pub(crate) const COMPACT_KEY: &str = "compact_rev_key";
-/// Rows that kine writes where an id was never used are named `gap-<id>`.
+/// kine fills unused ids with rows named `gap-<id>`.
 pub(crate) const GAP_PREFIX: &str = "gap-";
 
-/// Names that are kine's own are no keys, nor is none.
+/// Returns whether `name` is a real key, as opposed to an empty name or one of kine's internal
+/// rows.
 pub(crate) fn is_key(name: &str) -> bool {
     !name.is_empty() && name != COMPACT_KEY && !name.starts_with(GAP_PREFIX)
 }
 
-/// Refuses to write the names that kine keeps for itself.
+/// Rejects writes to the names that kine reserves.
 pub(crate) fn check_names(txn: &Txn) -> Result<(), Error> {
     match txn.ops.iter().filter_map(|op| op.key()).find(|key| !is_key(key)) {
         Some(key) => Err(Error::Key(key.to_string())),
@@ -24,17 +25,17 @@ pub(crate) fn check_names(txn: &Txn) -> Result<(), Error> {
     }
 }
 
-/// A row as the log has it.
+/// A row of the log, with the columns needed to build an event.
 pub(crate) struct LogRow<'a> {
     pub(crate) id: i64,
     pub(crate) name: &'a str,
     pub(crate) created: bool,
     pub(crate) deleted: bool,
     pub(crate) create_revision: i64,
-    pub(crate) life: Life,
+    pub(crate) lifetime: Lifetime,
     pub(crate) value: Option<Bytes>,
     pub(crate) old_value: Option<Bytes>,
-    /// The row of the write before.
+    /// The id of the key's previous row.
     pub(crate) previous_id: i64,
 }
 
@@ -55,60 +56,61 @@ impl LogRow<'_> {
             value,
             revision: Revision(self.id),
             created: Revision(if self.created { self.id } else { self.create_revision }),
-            life: self.life,
+            lifetime: self.lifetime,
         };
         let previous_revision = Revision(if self.created { 0 } else { self.previous_id });
         Event { kind, row, previous, previous_revision }
     }
 }
 
-/// The newest row of a name, live or not.
+/// The newest row of a key, which may be a delete.
 #[derive(Clone)]
-pub(crate) struct Newest {
+pub(crate) struct NewestRow {
     pub(crate) id: i64,
     pub(crate) deleted: bool,
     pub(crate) created: Revision,
-    pub(crate) life: Life,
+    pub(crate) lifetime: Lifetime,
     pub(crate) value: Bytes,
 }
 
-impl Newest {
+impl NewestRow {
     pub(crate) fn into_row(self, key: &Key) -> Option<Row> {
-        let Self { id, deleted, created, life, value } = self;
-        let row = Row { key: key.clone(), value, revision: Revision(id), created, life };
+        let Self { id, deleted, created, lifetime: life, value } = self;
+        let row = Row { key: key.clone(), value, revision: Revision(id), created, lifetime: life };
         (!deleted).then_some(row)
     }
 }
 
-/// The life of a row: its column `lease`, which is a time to live in seconds, and the lease that
-/// it is under according to `fp_leased`.
-pub(crate) fn life(secs: i64, lease: Option<LeaseId>) -> Life {
-    let for_itself = || Life::secs(u32::try_from(secs.max(0)).unwrap_or(u32::MAX));
-    lease.map_or_else(for_itself, Life::Lease)
+/// Derives a row's lifetime from its `lease` column, which is a TTL in seconds, and its lease id in
+/// `fp_leased`.
+pub(crate) fn lifetime(secs: i64, lease: Option<LeaseId>) -> Lifetime {
+    let own_ttl = || Lifetime::secs(u32::try_from(secs.max(0)).unwrap_or(u32::MAX));
+    lease.map_or_else(own_ttl, Lifetime::Lease)
 }
 
-/// What a lease is known by in the table: a grant changes `expires_ms`, milliseconds since 1970.
+/// A row of `fp_lease`. Each grant updates `expires_ms`, which counts from the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaseRow {
     pub(crate) ttl_secs: i64,
     pub(crate) expires_ms: i64,
 }
 
-/// A transaction of a group.
+/// One transaction in a group commit.
 #[derive(Clone, Copy)]
 pub(crate) struct Job<'t> {
     pub(crate) txn: &'t Txn,
-    /// Holds only while this lease has this end: nobody has granted it anew.
-    pub(crate) unrenewed: Option<(LeaseId, i64)>,
+    /// An extra guard: the lease must still have this `expires_ms`, which shows that it was not
+    /// renewed.
+    pub(crate) expected_expiry: Option<(LeaseId, i64)>,
 }
 
 impl<'t> Job<'t> {
     pub(crate) fn new(txn: &'t Txn) -> Self {
-        Self { txn, unrenewed: None }
+        Self { txn, expected_expiry: None }
     }
 }
 
-/// The transaction that ends a lease whose time has come.
-pub(crate) fn end_of_lease(lease: LeaseId) -> Txn {
+/// Builds the transaction that revokes an expired lease.
+pub(crate) fn expire_lease_txn(lease: LeaseId) -> Txn {
     Txn { compares: Vec::new(), ops: vec![Op::Revoke { lease }] }
 }

@@ -1,8 +1,8 @@
-//! Disk space that is kept back for deletes.
+//! Reserves disk space for deletes.
 //!
-//! On a full disk a delete needs room too: for the row that says so, for the log, and for the
-//! compaction that makes room in the end. So a file beside the database holds some, whoever else
-//! fills the disk, and is removed when a write finds no space.
+//! Deletes need space too: for their rows, for the WAL, and for the compaction that finally frees
+//! space. A file next to the database reserves that space, even if another process fills the disk.
+//! The file is removed when a write runs out of space.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -12,85 +12,85 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use crate::place;
+use crate::file_identity;
 
-/// The log may have to be moved into the file (16 MiB, see the writer), and as much again is for
-/// what is deleted until compaction has caught up.
+/// 16 MiB for checkpointing the WAL (see the writer), plus 16 MiB for deletes until compaction
+/// catches up.
 pub(crate) const RESERVE_BYTES: u64 = 32 << 20;
-/// A short run needs no reserve, and a start has better things to do.
+/// Allocation is delayed to keep startup fast, and because short runs do not need a reserve.
 const FIRST_TRY_AFTER: Duration = Duration::from_secs(1);
-const TRY_EVERY: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What the index of the log may take. It has 32 KiB for 4,096 pages, of which the log rarely has
-/// more than 32,768.
+/// The space for the WAL index. It needs 32 KiB per 4,096 pages, and the WAL rarely exceeds 32,768
+/// pages.
 const INDEX_BYTES: u64 = 512 << 10;
 
-/// Allocates the disk space that the index of the database's log may need. Otherwise SQLite would
-/// extend it during a commit, and if the disk was full, the commit's outcome would be unknown.
+/// Preallocates the WAL index. Otherwise SQLite would extend it during a commit, and on a full disk
+/// the commit's outcome would be unknown.
 pub(crate) fn reserve_index(database: &Path) -> io::Result<()> {
-    let path = place::beside(database, "-shm")?;
+    let path = file_identity::sibling_path(database, "-shm")?;
     let file = OpenOptions::new().write(true).open(path)?;
-    let taken = fallocate(&file, FallocateFlags::empty(), 0, INDEX_BYTES);
+    let result = fallocate(&file, FallocateFlags::empty(), 0, INDEX_BYTES);
     // If this process closed the file, it would lose the locks that SQLite holds on it.
     std::mem::forget(file);
-    Ok(taken?)
+    Ok(result?)
 }
 
 pub(crate) struct Reserve {
     path: PathBuf,
-    is_kept: bool,
+    is_allocated: bool,
     next_try: Instant,
 }
 
 impl Reserve {
-    pub(crate) fn of(database: &Path) -> io::Result<Self> {
-        let path = place::beside(database, ".reserve")?;
-        let is_kept = path.metadata().is_ok_and(|found| found.len() >= RESERVE_BYTES);
-        Ok(Self { path, is_kept, next_try: Instant::now() + FIRST_TRY_AFTER })
+    pub(crate) fn new(database: &Path) -> io::Result<Self> {
+        let path = file_identity::sibling_path(database, ".reserve")?;
+        let is_allocated = path.metadata().is_ok_and(|stats| stats.len() >= RESERVE_BYTES);
+        Ok(Self { path, is_allocated, next_try: Instant::now() + FIRST_TRY_AFTER })
     }
 
-    pub(crate) fn is_kept(&self) -> bool {
-        self.is_kept
+    pub(crate) fn is_allocated(&self) -> bool {
+        self.is_allocated
     }
 
-    /// When it is to be made.
-    pub(crate) fn next(&self) -> Option<Instant> {
-        (!self.is_kept).then_some(self.next_try)
+    /// Returns when to try allocating the reserve, or `None` if it exists.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        (!self.is_allocated).then_some(self.next_try)
     }
 
-    /// Makes it if it is time to, and if that does not fill the disk.
-    pub(crate) fn make(&mut self, now: Instant) {
-        if self.next().is_none_or(|at| at > now) {
+    /// Allocates the reserve if an attempt is due and the disk has enough space.
+    pub(crate) fn allocate_if_due(&mut self, now: Instant) {
+        if self.next_deadline().is_none_or(|at| at > now) {
             return;
         }
-        self.next_try = now + TRY_EVERY;
+        self.next_try = now + RETRY_INTERVAL;
         if self.free_bytes() < 2 * RESERVE_BYTES {
             return;
         }
-        // Several processes may do this at once, to the same end.
+        // This is idempotent, so several processes can do it concurrently.
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(false).mode(0o600).open(&self.path);
-        let made = file.and_then(|file| {
+        let result = file.and_then(|file| {
             fallocate(&file, FallocateFlags::empty(), 0, RESERVE_BYTES).map_err(Into::into)
         });
-        match made {
-            Ok(()) => self.is_kept = true,
-            // Without it the free space is looked at before each write.
-            Err(e) => tracing::debug!(error = %e, "reserve space for deletes"),
+        match result {
+            Ok(()) => self.is_allocated = true,
+            // Without a reserve, the writer checks the free space before each write.
+            Err(e) => tracing::debug!(error = %e, "cannot reserve space for deletes"),
         }
     }
 
-    /// Gives the space back; whether there was any.
-    pub(crate) fn give_up(&mut self) -> bool {
-        self.is_kept = false;
+    /// Removes the reserve file. Returns whether it existed.
+    pub(crate) fn release(&mut self) -> bool {
+        self.is_allocated = false;
         std::fs::remove_file(&self.path).is_ok()
     }
 
-    /// What is free on the disk. Where that is not told, it counts as plenty.
+    /// Returns the free disk space, or `u64::MAX` if it is unknown.
     pub(crate) fn free_bytes(&self) -> u64 {
-        let folder = self.path.parent().unwrap_or(Path::new("."));
-        match statvfs(folder) {
-            Ok(found) if found.f_blocks > 0 => found.f_bavail.saturating_mul(found.f_frsize),
+        let dir = self.path.parent().unwrap_or(Path::new("."));
+        match statvfs(dir) {
+            Ok(stats) if stats.f_blocks > 0 => stats.f_bavail.saturating_mul(stats.f_frsize),
             _ => u64::MAX,
         }
     }

@@ -1,7 +1,7 @@
-//! kine's table as kine makes it (`pkg/drivers/sqlite/sqlite.go`), the two of its indexes that we
-//! use, and our side tables.
+//! Creates and checks the schema: kine's table (`pkg/drivers/sqlite/sqlite.go`), the two kine
+//! indexes that we use, and our side tables.
 //!
-//! Invariant: a file that holds anything else is refused before it is changed.
+//! Invariant: any other database is rejected before it is changed.
 
 use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior};
 
@@ -32,8 +32,8 @@ CREATE TABLE IF NOT EXISTS kine (
     old_value BLOB
 )";
 
-/// Every index costs each write; those dropped here kine makes again when it starts. The list
-/// index is the one kine has on PostgreSQL, under kine's name.
+/// Every index slows down writes, so we drop the ones we do not use. kine recreates them when it
+/// starts. The list index has the same name and definition as kine's on PostgreSQL.
 const INDEXES: &str = "
 CREATE UNIQUE INDEX IF NOT EXISTS kine_name_prev_revision_uindex ON kine (name, prev_revision);
 CREATE INDEX IF NOT EXISTS kine_list_query_index ON kine (name, id DESC, deleted);
@@ -44,9 +44,13 @@ DROP INDEX IF EXISTS kine_prev_revision_index;
 DROP INDEX IF EXISTS kine_id_compact_rev_key_with_prev_revision_index;
 ";
 
-/// `fp_expiry`: when the row `id` expires, in milliseconds since 1970. `fp_lease`: leases, and when
-/// they end; `fp_leased`: the lease that the row `id` is under. `fp_span`: the first and last id of
-/// each transaction of several writes. `fp_meta`: numbers by name.
+/// Our side tables. Times are in milliseconds since the Unix epoch.
+///
+/// - `fp_expiry`: the expiry time of row `id`.
+/// - `fp_lease`: leases and their expiry times.
+/// - `fp_leased`: the lease that row `id` is attached to.
+/// - `fp_span`: the first and last id of each transaction with several writes.
+/// - `fp_meta`: named counters.
 const SIDE_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS fp_expiry (id INTEGER PRIMARY KEY, expires_ms INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS fp_lease (id INTEGER PRIMARY KEY, ttl_secs INTEGER NOT NULL, expires_ms INTEGER NOT NULL);
@@ -56,51 +60,51 @@ CREATE TABLE IF NOT EXISTS fp_span (first INTEGER PRIMARY KEY, last INTEGER NOT 
 CREATE TABLE IF NOT EXISTS fp_meta (name TEXT PRIMARY KEY, value INTEGER NOT NULL) WITHOUT ROWID;
 ";
 
-/// The version of the table and of the side tables, for storage manifests: kine's table, with side
-/// tables that a program without them may leave out. It is raised with any change that another
-/// version on the same store would trip over.
+/// The schema version, for storage manifests. Version 1 is kine's table plus side tables that other
+/// software may ignore. Increment it for any change that would break another version using the same
+/// store.
 pub const TABLE_VERSION: u64 = 1;
 
-/// Why a file is not ours to write, or the error of looking.
-pub(crate) enum Unfit {
-    /// No table of kine's, but others.
-    Foreign,
-    /// kine's table is not as we know it; how it differs.
-    Unknown(String),
+/// A failed schema check.
+pub(crate) enum SchemaError {
+    /// The database is not empty but has no kine table.
+    NotKine,
+    /// The kine table has an unknown layout. The message describes the difference.
+    UnknownLayout(String),
     Sqlite(rusqlite::Error),
 }
 
-impl From<rusqlite::Error> for Unfit {
+impl From<rusqlite::Error> for SchemaError {
     fn from(e: rusqlite::Error) -> Self {
         Self::Sqlite(e)
     }
 }
 
-/// Is the file kine's, or empty? Changes nothing.
-pub(crate) fn check(conn: &Connection) -> Result<(), Unfit> {
+/// Checks that the database is empty or has a valid kine table, without modifying it.
+pub(crate) fn check(conn: &Connection) -> Result<(), SchemaError> {
     let find = "SELECT sql FROM sqlite_schema WHERE type = 'table' AND name = 'kine'";
     let sql: Option<String> = conn.query_row(find, [], |row| row.get(0)).optional()?;
     if let Some(sql) = sql {
         return check_table(conn, &sql);
     }
-    let n_things = "SELECT COUNT(*) FROM sqlite_schema";
-    if conn.query_row(n_things, [], |row| row.get::<_, i64>(0))? > 0 {
-        return Err(Unfit::Foreign);
+    let count_objects = "SELECT COUNT(*) FROM sqlite_schema";
+    if conn.query_row(count_objects, [], |row| row.get::<_, i64>(0))? > 0 {
+        return Err(SchemaError::NotKine);
     }
     Ok(())
 }
 
-/// Makes table, indexes, side tables and compact row where they are not as they should be.
+/// Creates or updates the table, indexes, side tables and compact row.
 pub(crate) fn prepare(conn: &Connection) -> rusqlite::Result<()> {
     let transaction = Transaction::new_unchecked(conn, TransactionBehavior::Immediate)?;
     conn.execute_batch(TABLE)?;
     conn.execute_batch(INDEXES)?;
     conn.execute_batch(SIDE_TABLES)?;
-    settle_compact_row(conn)?;
+    ensure_compact_row(conn)?;
     transaction.commit()
 }
 
-fn check_table(conn: &Connection, sql: &str) -> Result<(), Unfit> {
+fn check_table(conn: &Connection, sql: &str) -> Result<(), SchemaError> {
     let mut statement = conn.prepare("SELECT name, upper(type) FROM pragma_table_info('kine')")?;
     let found = statement
         .query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))?
@@ -110,17 +114,17 @@ fn check_table(conn: &Connection, sql: &str) -> Result<(), Unfit> {
     };
     if found.len() != COLUMNS.len() || !found.iter().zip(&COLUMNS).all(same) {
         let columns: Vec<_> = found.iter().map(|(name, kind)| format!("{name} {kind}")).collect();
-        return Err(Unfit::Unknown(format!("its columns are {}", columns.join(", "))));
+        return Err(SchemaError::UnknownLayout(format!("its columns are {}", columns.join(", "))));
     }
     if !sql.to_ascii_uppercase().contains("AUTOINCREMENT") {
-        return Err(Unfit::Unknown("its id does not autoincrement".into()));
+        return Err(SchemaError::UnknownLayout("its id does not autoincrement".into()));
     }
     Ok(())
 }
 
-/// There is exactly one compact row; of several (an old bug of kine's) the furthest counts, as in
-/// `compactStart` of `pkg/logstructured/sqllog/sql.go`.
-fn settle_compact_row(conn: &Connection) -> rusqlite::Result<()> {
+/// Ensures that there is exactly one compact row. An old kine bug could create several, in which
+/// case the highest revision wins, as in `compactStart` in `pkg/logstructured/sqllog/sql.go`.
+fn ensure_compact_row(conn: &Connection) -> rusqlite::Result<()> {
     let best = "SELECT id FROM kine WHERE name = ?1 ORDER BY prev_revision DESC, id DESC LIMIT 1";
     match conn.query_row(best, [COMPACT_KEY], |row| row.get::<_, i64>(0)).optional()? {
         Some(id) => {

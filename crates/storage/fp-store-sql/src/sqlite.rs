@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use async_trait::async_trait;
 use fp_base::Revision;
 use fp_store::{
-    Error, Key, Lease, LeaseId, ListQuery, Outcome, Page, Placed, Row, Store, Txn, Watcher,
+    Error, IndexedRow, Key, Lease, LeaseId, ListQuery, Outcome, Page, Row, Store, Txn, Watcher,
     check_key, check_prefix,
 };
 use parking_lot::Mutex;
@@ -19,72 +19,74 @@ use tokio::sync::mpsc::Sender;
 
 use self::shared::Shared;
 use crate::hub::Hub;
-use crate::open::{self, OpenError, Opened};
+use crate::open::{self, OpenDatabase, OpenError};
 use crate::peers::Listener;
 use crate::queue::Queue;
 use crate::readers::Readers;
-use crate::rows::{self, At};
+use crate::rows::{self, ReadAt};
 use crate::watcher::{Log, SqlWatcher};
-use crate::writer::room::NO_ROOM;
+use crate::writer::low_space::NO_SPACE;
 use crate::{Tuning, writer};
 
-/// kine's table in one SQLite file, shared with other processes of ours on this host.
+/// A store in a SQLite file, which other Ferroplane processes on this host may share.
 pub struct SqliteStore {
     shared: Arc<Shared>,
-    /// Joined on close or drop, whichever is first; the file lock is free after it.
+    /// Joined on close or drop, whichever comes first. That releases the file lock.
     threads: Mutex<Option<Threads>>,
 }
 
 struct Threads {
     writer: JoinHandle<()>,
-    hearing: Option<(Arc<Listener>, JoinHandle<()>)>,
+    listener_thread: Option<(Arc<Listener>, JoinHandle<()>)>,
 }
 
 impl SqliteStore {
-    /// Opens the file, which is created if absent; its folder is not. Blocks for as long as SQLite
-    /// takes to recover and look at it.
+    /// Opens the file, creating it if necessary. Its directory must exist. Blocks while SQLite
+    /// recovers and checks the file.
     pub fn open(path: &Path, tuning: Tuning) -> Result<Arc<Self>, OpenError> {
         Self::start(open::open(path, tuning.n_readers)?, path, tuning)
     }
 
-    fn start(opened: Opened, path: &Path, tuning: Tuning) -> Result<Arc<Self>, OpenError> {
+    fn start(opened: OpenDatabase, path: &Path, tuning: Tuning) -> Result<Arc<Self>, OpenError> {
         let shared = Arc::new(Shared {
             hub: Hub::new(opened.head, tuning.ring_bytes_max),
             queue: Queue::new(),
             readers: Readers::new(opened.readers),
-            told: opened.told,
-            place: opened.place,
-            is_short: AtomicBool::new(false),
+            head_file: opened.head_file,
+            identity: opened.identity,
+            is_low_on_space: AtomicBool::new(false),
         });
-        let failed = |source| OpenError::Io { path: path.to_owned(), source };
-        let window = tuning.window();
-        let writer = writer::spawn(shared.clone(), opened.writing, window).map_err(failed)?;
-        // From here on dropping the store joins what runs.
-        let threads = Mutex::new(Some(Threads { writer, hearing: None }));
+        let io_error = |source| OpenError::Io { path: path.to_owned(), source };
+        let policy = tuning.compaction_policy();
+        let writer = writer::spawn(shared.clone(), opened.writer, policy).map_err(io_error)?;
+        // From here on, dropping the store joins the threads.
+        let threads = Mutex::new(Some(Threads { writer, listener_thread: None }));
         let store = Arc::new(Self { shared, threads });
         if let Some(listener) = opened.listener.map(Arc::new) {
-            let hearing = hear(listener.clone(), store.shared.clone()).map_err(failed)?;
+            let listener_thread =
+                spawn_listener(listener.clone(), store.shared.clone()).map_err(io_error)?;
             if let Some(threads) = &mut *store.threads.lock() {
-                threads.hearing = Some((listener, hearing));
+                threads.listener_thread = Some((listener, listener_thread));
             }
         }
         Ok(store)
     }
 
-    /// What `f` reads at a revision; zero is the newest.
+    /// Runs `f` on a read connection at revision `at`. Zero means the newest revision.
     async fn read_at<T: Send + 'static>(
         &self,
         at: Revision,
-        f: impl FnOnce(&Connection, At) -> Result<T, Error> + Send + 'static,
+        f: impl FnOnce(&Connection, ReadAt) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         if at != Revision::ZERO {
-            return self.shared.readers.read(move |conn| f(conn, At::Revision(at))).await;
+            return self.shared.readers.read(move |conn| f(conn, ReadAt::Revision(at))).await;
         }
-        let (shared, told) = (self.shared.clone(), self.shared.newest()?);
+        let (shared, announced) = (self.shared.clone(), self.shared.newest()?);
         let read = move |conn: &Connection| {
-            let found = f(conn, At::Newest { told })?;
-            // Another program has written, or one of ours has died before it said so.
-            if rows::newest(conn)? > told {
+            let found = f(conn, ReadAt::Newest { announced })?;
+            // There are unannounced rows, written by an external process or by a peer that died
+            // right after its commit.
+            if rows::newest(conn)? > announced {
                 shared.queue.poke();
             }
             Ok(found)
@@ -95,10 +97,10 @@ impl SqliteStore {
     fn stop(shared: &Shared, threads: Option<Threads>) {
         shared.queue.close("it is closed");
         shared.readers.close();
-        let Some(Threads { writer, hearing }) = threads else { return };
-        if let Some((listener, hearing)) = hearing {
+        let Some(Threads { writer, listener_thread: hearing }) = threads else { return };
+        if let Some((listener, listener_thread)) = hearing {
             listener.stop();
-            if hearing.join().is_err() {
+            if listener_thread.join().is_err() {
                 tracing::error!("the store's listener panicked");
             }
         }
@@ -108,11 +110,11 @@ impl SqliteStore {
     }
 }
 
-/// Asks the writer to look whenever another process says that it has committed.
-fn hear(listener: Arc<Listener>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
+/// Spawns a thread that wakes the writer whenever a peer announces a commit.
+fn spawn_listener(listener: Arc<Listener>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("fp-store-sql-hear".into());
     thread.spawn(move || {
-        while listener.hear() {
+        while listener.recv() {
             shared.queue.poke();
         }
     })
@@ -143,18 +145,22 @@ impl Store for SqliteStore {
         self.read_at(query.at, move |conn, at| rows::list(conn, &range, limit, at)).await
     }
 
-    async fn read_all(&self, prefix: &str, to: Sender<Vec<Placed>>) -> Result<Revision, Error> {
+    async fn read_all(
+        &self,
+        prefix: &str,
+        sender: Sender<Vec<IndexedRow>>,
+    ) -> Result<Revision, Error> {
         check_prefix(prefix)?;
         let range = rows::Range::new(prefix, None);
         let (revision, ids) =
             self.read_at(Revision::ZERO, move |conn, at| rows::ids(conn, &range, at)).await?;
         let (ids, mut n) = (Arc::new(ids), 0);
         while n < ids.len() {
-            let (ids, at) = (ids.clone(), At::Revision(revision));
+            let (ids, at) = (ids.clone(), ReadAt::Revision(revision));
             let read = move |conn: &Connection| rows::by_ids(conn, &ids[n..], at);
             let (rows, n_read) = self.shared.readers.read(read).await?;
             n += n_read;
-            if to.send(rows).await.is_err() {
+            if sender.send(rows).await.is_err() {
                 break;
             }
         }
@@ -181,12 +187,12 @@ impl Store for SqliteStore {
     }
 
     async fn check_writable(&self) -> Result<(), Error> {
-        let refused = |what| Error::Unavailable { what, source: None };
-        self.shared.place.check_writable().map_err(refused)?;
-        if self.shared.is_short.load(Ordering::Relaxed) {
-            // Somebody may have freed some, and the writer looks only when it has something to do.
+        let unavailable = |reason| Error::Unavailable { reason, source: None };
+        self.shared.identity.check_writable().map_err(unavailable)?;
+        if self.shared.is_low_on_space.load(Ordering::Relaxed) {
+            // Space may have been freed, but the writer only checks when it wakes up.
             self.shared.queue.poke();
-            return Err(refused(NO_ROOM.into()));
+            return Err(unavailable(NO_SPACE.into()));
         }
         Ok(())
     }
@@ -217,24 +223,25 @@ impl Store for SqliteStore {
         self.shared.readers.read(rows::compacted).await
     }
 
-    async fn ended(&self) -> String {
+    async fn stopped(&self) -> String {
         self.shared.hub.closed().await;
-        self.shared.queue.refusal()
+        self.shared.queue.close_reason()
     }
 
     async fn close(&self) {
         let (shared, threads) = (self.shared.clone(), self.threads.lock().take());
-        // Joining waits for an fsync; a join error would be a panic of `stop`, which has none.
+        // Joining the writer can wait for an fsync. `stop` does not panic, so the join error can be
+        // ignored.
         let _ = tokio::task::spawn_blocking(move || Self::stop(&shared, threads)).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    //! What a full or failing disk does, with SQLite's own means of failing.
+    //! Simulates a full or failing disk with SQLite's page limit and commit hook.
 
     use bytes::Bytes;
-    use fp_store::{Life, Op};
+    use fp_store::{Lifetime, Op};
 
     use super::*;
     use std::time::Duration;
@@ -249,7 +256,7 @@ mod tests {
 
     async fn put(store: &SqliteStore, key: &str, n_bytes: usize) -> Result<Outcome, Error> {
         let value = Bytes::from(vec![b'v'; n_bytes]);
-        let ops = vec![Op::Put { key: key.into(), value, life: Life::Forever }];
+        let ops = vec![Op::Put { key: key.into(), value, lifetime: Lifetime::Forever }];
         store.commit(Txn { compares: Vec::new(), ops }).await
     }
 
@@ -261,42 +268,46 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_disk_refuses_and_heals() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("state.db");
+    async fn full_disk_rejects_write_and_recovers() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("state.db");
         let opened = open::open(&path, 1).expect("open");
         let limit = |row: &rusqlite::Row<'_>| row.get::<_, i64>(0);
         let set = "PRAGMA max_page_count = 64";
-        opened.writing.conn.query_row(set, [], limit).expect("limit the pages");
+        opened.writer.conn.query_row(set, [], limit).expect("limit the pages");
         let store = SqliteStore::start(opened, &path, TUNING).expect("start");
         let before = committed(put(&store, "/a", 1).await);
         let large = put(&store, "/large", 1 << 20);
         let (large, small) = tokio::join!(large, put(&store, "/small", 1));
         assert!(matches!(large, Err(Error::Unavailable { .. })), "{large:?}");
-        // The small one may have shared the commit, and then its fate.
+        // The small write fails too if it was in the same commit.
         let n_small = i64::from(small.is_ok());
         assert_eq!(store.get("/large", Revision::ZERO).await.expect("get"), None);
         let next = committed(put(&store, "/a", 1).await);
-        assert_eq!(next, Revision(before.0 + n_small + 1), "what is rolled back takes no revision");
+        assert_eq!(
+            next,
+            Revision(before.0 + n_small + 1),
+            "a rolled back write consumes no revision"
+        );
     }
 
     #[tokio::test]
-    async fn a_failed_commit_is_unknown_and_the_last() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("state.db");
+    async fn failed_commit_is_unknown_and_stops_store() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("state.db");
         let mut opened = open::open(&path, 1).expect("open");
         let failing = Arc::new(AtomicBool::new(false));
         let fails = failing.clone();
         let hook = move || fails.load(Ordering::Relaxed);
-        opened.writing.conn.commit_hook(Some(hook)).expect("set the hook");
+        opened.writer.conn.commit_hook(Some(hook)).expect("set the hook");
         let store = SqliteStore::start(opened, &path, TUNING).expect("start");
         let written = committed(put(&store, "/a", 1).await);
         failing.store(true, Ordering::Relaxed);
         let unknown = put(&store, "/a", 2).await;
         assert!(matches!(unknown, Err(Error::Unknown(_))), "{unknown:?}");
         failing.store(false, Ordering::Relaxed);
-        let refused = put(&store, "/b", 1).await;
-        assert!(matches!(refused, Err(Error::Unavailable { .. })), "{refused:?}");
+        let error = put(&store, "/b", 1).await;
+        assert!(matches!(error, Err(Error::Unavailable { .. })), "{error:?}");
         drop(store);
         let store = SqliteStore::open(&path, TUNING).expect("open again");
         assert_eq!(store.head().await.expect("head"), written);

@@ -1,8 +1,10 @@
-//! What an operator's tools need beside the `Store` contract: a snapshot that takes no lock of the
-//! writer's, a load of rows with their own revisions into an empty store, and a look at every row.
+//! Operations for operator tools that go beyond the `Store` trait: snapshots that do not block
+//! writers, bulk loads that preserve revisions, and consistency checks.
 //!
-//! Invariants: a snapshot changes nothing; a load is one transaction, so that a target is empty or
-//! complete; it never moves a revision counter back.
+//! Invariants:
+//! - A snapshot never modifies the store.
+//! - A load is one transaction, so the target ends up either empty or complete.
+//! - A load never decreases the revision counter.
 
 mod check;
 mod load;
@@ -12,17 +14,17 @@ mod usage;
 use crate::open::OpenError;
 use crate::postgres::PostgresError;
 
-pub use check::Fault;
-pub(crate) use check::{Checker, LogLine};
+pub use check::Inconsistency;
+pub(crate) use check::{Checker, RawRow};
 pub use load::SqliteLoad;
 pub use snapshot::SqliteSnapshot;
 pub use usage::{PrefixUsage, Tally, Usage};
 
-/// What a page of a snapshot has at most, if not one row has more.
+/// Limits on a page of a snapshot. A page always has room for at least one row.
 pub(crate) const PAGE_ROWS: usize = 500;
 pub(crate) const PAGE_BYTES: usize = 4 << 20;
 
-/// The first id that no row has; it may be the one after the last.
+/// Selects the lowest unused id, which may be one past the last row.
 pub(crate) const FREE_ID: &str = "SELECT CASE WHEN NOT EXISTS (SELECT 1 FROM kine WHERE id = 1) \
      THEN 1 ELSE (SELECT MIN(a.id) + 1 FROM kine AS a \
      WHERE NOT EXISTS (SELECT 1 FROM kine AS b WHERE b.id = a.id + 1)) END";
@@ -33,14 +35,15 @@ pub enum ToolError {
     Sqlite(#[from] OpenError),
     #[error(transparent)]
     Postgres(#[from] PostgresError),
-    #[error("{store} does not exist, or holds no kine table")]
+    #[error("{store} does not exist or has no kine table")]
     Absent { store: String },
     #[error(
-        "{store} is not empty: it holds {n_keys} keys, the first is {first}; name an empty store"
+        "{store} is not empty: it holds {n_keys} keys, the first is {first}; specify an empty \
+         store"
     )]
     NotEmpty { store: String, n_keys: u64, first: String },
     #[error("{store}: {what}: {why}")]
-    Refused { store: String, what: &'static str, why: String },
-    #[error("{0:?} is a name that the store keeps for itself")]
-    Name(String),
+    Failed { store: String, what: &'static str, why: String },
+    #[error("the key {0:?} is reserved by the store")]
+    ReservedKey(String),
 }

@@ -7,12 +7,12 @@ use fp_base::Revision;
 use fp_store::{Batch, Error, Watcher};
 use tokio::sync::watch;
 
-use crate::hub::{Found, Head, Hub};
+use crate::hub::{Head, Hub, RingLookup};
 use crate::postgres::shared;
 use crate::rows;
 use crate::sqlite::shared::Shared;
 
-/// Where a watcher that is behind the ring reads on.
+/// The backend that a watcher reads from when it falls behind the ring.
 #[derive(Clone)]
 pub(crate) enum Log {
     Sqlite(Arc<Shared>),
@@ -43,12 +43,12 @@ pub(crate) struct SqlWatcher {
     log: Log,
     pub(crate) head: watch::Receiver<Head>,
     pub(crate) prefix: Arc<str>,
-    /// Everything up to here has been delivered.
+    /// All events up to this revision have been delivered.
     pub(crate) cursor: Revision,
 }
 
 impl SqlWatcher {
-    /// Watches from revision `from` on, inclusive; `oldest` is the compact revision.
+    /// Starts a watch at revision `from`, inclusive. `oldest` is the compact revision.
     pub(crate) fn start(
         log: Log,
         prefix: &str,
@@ -57,7 +57,7 @@ impl SqlWatcher {
     ) -> Result<Box<dyn Watcher>, Error> {
         let cursor = Revision(from.0 - 1).max(Revision::ZERO);
         if cursor < oldest {
-            return Err(Error::Compacted { asked: from, oldest: oldest.next() });
+            return Err(Error::Compacted { requested: from, oldest: oldest.next() });
         }
         let head = log.hub().head.subscribe();
         Ok(Box::new(Self { log, head, prefix: prefix.into(), cursor }))
@@ -72,10 +72,10 @@ impl Watcher for SqlWatcher {
                 return Err(Error::closed());
             }
             let batch = match self.log.hub().find(&self.prefix, self.cursor) {
-                Found::Batch(batch) => batch,
-                Found::Behind => self.log.page(&self.prefix, self.cursor).await?,
-                Found::UpToDate => {
-                    // The sender lives in `log`, so this waits for a commit or the end.
+                RingLookup::Batch(batch) => batch,
+                RingLookup::Behind => self.log.page(&self.prefix, self.cursor).await?,
+                RingLookup::UpToDate => {
+                    // `log` keeps the sender alive, so this only returns on a commit or on close.
                     let _ = self.head.changed().await;
                     continue;
                 }

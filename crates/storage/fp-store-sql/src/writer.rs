@@ -1,13 +1,16 @@
-//! The one thread that writes: takes what has queued, one transaction, one commit, then answers.
+//! The SQLite writer thread. It commits all queued writes in one transaction and then replies to
+//! their callers.
 //!
-//! Invariant: an answer follows its commit, and so does publishing. An error before `COMMIT` means
-//! surely not written; an error of `COMMIT` that may have reached the disk means unknown, and
-//! nothing is acknowledged after it until the file is opened again, because the kernel reports a
-//! failed sync only once. Every transaction that writes holds the turn among our processes.
+//! Invariants:
+//! - A write is only acknowledged and published after its commit.
+//! - An error before `COMMIT` means that nothing was written.
+//! - If a failed `COMMIT` may have reached the disk, its outcome is unknown. The store then
+//!   acknowledges nothing until it is reopened, because the kernel reports a failed sync only once.
+//! - Every write transaction holds the write lock shared with peers.
 
 mod error;
 mod follow;
-pub(crate) mod room;
+pub(crate) mod low_space;
 mod statements;
 
 use std::sync::Arc;
@@ -20,60 +23,60 @@ use fp_store::{Error, LeaseId, Outcome};
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 
-use self::error::{Fatal, Fault, is_busy, is_full};
+use self::error::{CommitError, FatalError, is_busy, is_full};
 use self::statements::Statements;
-use crate::compact::{self, Compactor, Window};
-use crate::expiry::{self, EXPIRE_MAX, EXPIRE_RETRY, Expiry};
-use crate::open::Writing;
-use crate::peers::{Notifier, Turn, Turns};
-use crate::queue::{Gather, Queue, Write, gathering};
+use crate::compact::{self, CompactionPolicy, Compactor};
+use crate::expiry::{self, EXPIRE_MAX, EXPIRE_RETRY, ExpiryQueue};
+use crate::open::WriterResources;
+use crate::peers::{Notifier, WriteGuard, WriteLock};
+use crate::queue::{Batching, Queue, QueuedWrite, batching_after};
 use crate::readers;
-use crate::record::{Job, LeaseRow, end_of_lease};
+use crate::record::{Job, LeaseRow, expire_lease_txn};
 use crate::reserve::Reserve;
 use crate::sqlite::shared::Shared;
 
-/// A checkpoint is due when the WAL has so many pages (16 MiB) ...
+/// The WAL size that triggers a checkpoint (16 MiB).
 const CHECKPOINT_PAGES: i32 = 4 << 10;
-/// ... and waits for readers when it has so many (128 MiB).
+/// The WAL size at which a checkpoint waits for readers (128 MiB).
 const WAL_PAGES_MAX: i32 = 32 << 10;
-/// The same while there is next to no room on the disk (1 MiB).
-const CHECKPOINT_PAGES_SHORT: i32 = 256;
-/// How long a write waits for another process to give back its turn. What waited longer is answered
-/// as surely not written.
-const TURN_PATIENCE: Duration = Duration::from_secs(5);
-/// How often the page caches and the hub's history are freed, in quiet times.
-const FREE_MEMORY_EVERY: Duration = Duration::from_secs(30);
-/// Times are quiet when at most so many rows have been written since.
+/// The WAL size that triggers a checkpoint when the disk is almost full (1 MiB).
+const CHECKPOINT_PAGES_LOW_SPACE: i32 = 256;
+/// How long to wait for the write lock. After that, writes fail with `Unavailable`.
+const WRITE_LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often to free the page caches and the hub's ring while the store is quiet.
+const FREE_MEMORY_INTERVAL: Duration = Duration::from_secs(30);
+/// The store is quiet if at most this many rows were written in the last interval.
 const QUIET_ROWS: i64 = 1000;
 
-struct Writer<'c> {
+struct SqliteWriter<'c> {
     conn: &'c Connection,
     statements: Statements<'c>,
     shared: Arc<Shared>,
     head: Revision,
-    expiry: Expiry,
+    expiry: ExpiryQueue,
     compactor: Compactor,
-    /// As of the last commit.
+    /// The size of the WAL after the last commit.
     wal_pages: Arc<AtomicI32>,
-    /// The WAL's length at which the next checkpoint is due.
+    /// The WAL size at which the next checkpoint is due.
     checkpoint_at: i32,
-    gather: Gather,
-    turns: Arc<Turns>,
+    batching: Batching,
+    write_lock: Arc<WriteLock>,
     notifier: Notifier,
     reserve: Reserve,
-    /// When it looked last at what others have committed.
-    looked: Instant,
-    /// When to free memory, and the newest revision when this was settled. `None` while nothing is
-    /// written.
+    /// When the writer last checked for commits by other processes.
+    last_poll: Instant,
+    /// When to free memory next, and the head at the time this was scheduled. `None` while there
+    /// are no writes.
     free_memory: Option<(Instant, Revision)>,
 }
 
 pub(crate) fn spawn(
     shared: Arc<Shared>,
-    writing: Writing,
-    window: Window,
+    resources: WriterResources,
+    policy: CompactionPolicy,
 ) -> std::io::Result<JoinHandle<()>> {
-    let Writing { mut conn, expiry, compacted, turns, notifier, reserve, lock } = writing;
+    let WriterResources { mut conn, expiry, compacted, write_lock: turns, notifier, reserve, lock } =
+        resources;
     let wal_pages = Arc::new(AtomicI32::new(0));
     let pages = wal_pages.clone();
     conn.wal_hook(Some(move |_: &mut _, n| {
@@ -81,17 +84,17 @@ pub(crate) fn spawn(
         Ok(())
     }))
     .map_err(std::io::Error::other)?;
-    // As of when the file was opened: what came since is followed.
+    // This is the head at the time the file was opened. The writer catches up with later commits.
     let head = shared.hub.head().map_err(std::io::Error::other)?;
-    let compactor = Compactor::new(window, compacted, Instant::now());
+    let compactor = Compactor::new(policy, compacted, Instant::now());
     let thread = std::thread::Builder::new().name("fp-store-sql".into());
     let run = move || {
-        // Whatever ends this thread, a panic too, nobody waits for it.
-        let closing = Closing(shared.clone());
-        let ended = Statements::prepare(&conn).map(|statements| {
+        // Close the queue and the hub even on a panic, so that no caller waits forever.
+        let closing = CloseOnDrop(shared.clone());
+        let result = Statements::prepare(&conn).map(|statements| {
             let (conn, checkpoint_at) = (&conn, CHECKPOINT_PAGES);
-            let gather = gathering(0, Duration::ZERO);
-            Writer {
+            let batching = batching_after(0, Duration::ZERO);
+            SqliteWriter {
                 conn,
                 statements,
                 shared,
@@ -100,17 +103,17 @@ pub(crate) fn spawn(
                 compactor,
                 wal_pages,
                 checkpoint_at,
-                gather,
-                turns,
+                batching,
+                write_lock: turns,
                 notifier,
                 reserve,
-                looked: Instant::now(),
+                last_poll: Instant::now(),
                 free_memory: None,
             }
             .run();
         });
-        if let Err(e) = ended {
-            tracing::error!(error = %e, "prepare the store's statements");
+        if let Err(e) = result {
+            tracing::error!(error = %e, "cannot prepare the store's statements");
         }
         drop(closing);
         drop(conn);
@@ -119,105 +122,109 @@ pub(crate) fn spawn(
     thread.spawn(run)
 }
 
-struct Closing(Arc<Shared>);
+struct CloseOnDrop(Arc<Shared>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.queue.abandon("its writer has ended");
+        self.0.queue.abandon("its writer has stopped");
         self.0.hub.close();
     }
 }
 
-impl Writer<'_> {
+impl SqliteWriter<'_> {
     fn run(mut self) {
         loop {
             let until = [
-                self.expiry.next(),
-                self.compactor.next(),
-                self.next_look(),
-                self.reserve.next(),
+                self.expiry.next_deadline(),
+                self.compactor.next_deadline(),
+                self.next_poll(),
+                self.reserve.next_deadline(),
                 self.free_memory.map(|(at, _)| at),
             ];
             let head = self.head;
-            let taken = self.queue().take(until.into_iter().flatten().min(), self.gather);
+            let work = self.queue().take(until.into_iter().flatten().min(), self.batching);
             let now = Instant::now();
-            let n_writes = match self.write(taken.writes) {
+            let n_writes = match self.write(work.writes) {
                 Ok(n_writes) => n_writes,
                 Err(e) => return self.fail(&*e),
             };
-            self.gather = gathering(n_writes, now.elapsed());
-            let asked = taken.poked || !taken.compactions.is_empty();
-            if let Err(e) = self.follow(asked, now).and_then(|()| self.expire(now)) {
+            self.batching = batching_after(n_writes, now.elapsed());
+            let requested = work.poked || !work.compactions.is_empty();
+            if let Err(e) = self.follow(requested, now).and_then(|()| self.expire(now)) {
                 return self.fail(&*e);
             }
-            for (at, reply) in taken.compactions {
-                self.compactor.ask(at, self.head, reply);
+            for (at, reply) in work.compactions {
+                self.compactor.request(at, self.head, reply);
             }
-            if taken.closed {
+            if work.closed {
                 break;
             }
             self.compactor.tick(now, self.head);
-            self.look_for_room(now);
+            self.check_space(now);
             self.free_memory(now, head);
             if let Err(e) = self.compact(now, n_writes > 0).and_then(|()| self.checkpoint()) {
                 return self.fail(&*e);
             }
         }
-        self.compactor.failed(&Error::closed, Instant::now());
-        if let Err(e) = self.note_leases() {
+        self.compactor.record_failure(&Error::closed, Instant::now());
+        if let Err(e) = self.record_ttl_progress() {
             self.fail(&*e);
         }
     }
 
-    /// Frees memory in quiet times. `before` was the newest revision when this round began.
+    /// Frees memory if the store has been quiet. `before` is the head at the start of this
+    /// iteration.
     fn free_memory(&mut self, now: Instant, before: Revision) {
         match self.free_memory {
             None if self.head > before => {
-                self.free_memory = Some((now + FREE_MEMORY_EVERY, self.head));
+                self.free_memory = Some((now + FREE_MEMORY_INTERVAL, self.head));
             }
             Some((at, since)) if at <= now => {
                 let is_quiet = self.head.0 - since.0 <= QUIET_ROWS;
-                self.free_memory = (!is_quiet).then_some((now + FREE_MEMORY_EVERY, self.head));
+                self.free_memory = (!is_quiet).then_some((now + FREE_MEMORY_INTERVAL, self.head));
                 if is_quiet {
                     readers::free_memory(self.conn);
                     self.shared.readers.free_memory();
-                    self.shared.hub.forget();
+                    self.shared.hub.clear();
                 }
             }
             _ => {}
         }
     }
 
-    /// The turn among our processes. Whoever has arrived is known with it.
-    fn turn(&mut self) -> Result<Turn, Fault> {
-        self.shared.place.check().map_err(Fault::NotBegun)?;
-        let refused = |e: std::io::Error| Fault::NotBegun(e.to_string());
-        let turn = self.turns.take(TURN_PATIENCE).map_err(refused)?.ok_or_else(|| {
-            Fault::NotBegun("another process is in the midst of a write and does not go on".into())
-        })?;
-        self.notifier.update(self.shared.told.read().map_err(refused)?.n_arrivals);
-        Ok(turn)
+    /// Acquires the write lock and refreshes the list of peers.
+    fn acquire_write_lock(&mut self) -> Result<WriteGuard, CommitError> {
+        self.shared.identity.check().map_err(CommitError::NotStarted)?;
+        let not_started = |e: std::io::Error| CommitError::NotStarted(e.to_string());
+        let guard =
+            self.write_lock.acquire(WRITE_LOCK_TIMEOUT).map_err(not_started)?.ok_or_else(|| {
+                CommitError::NotStarted(
+                    "another process is stalled in the middle of a write".into(),
+                )
+            })?;
+        self.notifier.update(self.shared.head_file.read().map_err(not_started)?.n_joins);
+        Ok(guard)
     }
 
-    /// Begins a transaction that writes.
-    fn begin(&mut self) -> Result<Turn, Fault> {
-        let turn = self.turn()?;
+    /// Acquires the write lock and starts a write transaction.
+    fn begin(&mut self) -> Result<WriteGuard, CommitError> {
+        let guard = self.acquire_write_lock()?;
         self.statements.begin.execute([])?;
-        Ok(turn)
+        Ok(guard)
     }
 
-    /// Notes how far leases are recorded, so that the next start need not look at all rows. `Err`
-    /// is the end of the store.
-    fn note_leases(&mut self) -> Result<(), Fatal> {
-        let noted = self.begin().and_then(|_turn| {
-            let noted = expiry::note_seen(self.conn, self.head);
-            self.end(noted)
+    /// Records the revision up to which TTLs are in the side tables, so that the next start need
+    /// not scan all rows.
+    fn record_ttl_progress(&mut self) -> Result<(), FatalError> {
+        let result = self.begin().and_then(|_guard| {
+            let result = expiry::record_scanned(self.conn, self.head);
+            self.finish(result)
         });
-        match noted {
+        match result {
             Ok(()) => Ok(()),
-            Err(Fault::Unknown(e)) => Err(e),
-            Err(fault) => {
-                tracing::warn!(error = %fault.unwritten(), "note the last lease");
+            Err(CommitError::Unknown(e)) => Err(e),
+            Err(failure) => {
+                tracing::warn!(error = %failure.to_store_error(), "cannot record the progress of the TTL scan");
                 Ok(())
             }
         }
@@ -227,214 +234,226 @@ impl Writer<'_> {
         &self.shared.queue
     }
 
-    /// Acknowledges nothing more. The WAL stays as it is for whoever opens the file next.
+    /// Stops the store after a fatal error. The WAL is left untouched for the next process that
+    /// opens the file.
     fn fail(&self, e: &(dyn std::error::Error + Send + Sync)) {
-        tracing::error!(error = %e, "a write to the disk failed: the store must be opened again");
+        tracing::error!(error = %e, "a write to the disk failed: the store must be reopened");
         self.queue().abandon(&format!(
-            "a write to the disk failed ({e}); see that the disk works and has space (free some), then start again"
+            "a write to the disk failed ({e}); check that the disk works, free some space if \
+             needed, and restart"
         ));
         let option = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
         if let Err(e) = self.conn.set_db_config(option, true) {
-            tracing::warn!(error = %e, "leave the WAL as it is");
+            tracing::warn!(error = %e, "cannot disable the checkpoint on close");
         }
     }
 
-    /// Commits all of `writes` together and answers them, and those that come while others have
-    /// the turn. Returns how many there were. `Err` is the end of the store.
-    fn write(&mut self, mut writes: Vec<Write>) -> Result<usize, Fatal> {
+    /// Commits `writes`, plus any that arrive while waiting for the lock, as one group and replies
+    /// to their callers. Returns the number of writes.
+    fn write(&mut self, mut writes: Vec<QueuedWrite>) -> Result<usize, FatalError> {
         if writes.is_empty() {
             return Ok(0);
         }
-        let turn = self.turn();
-        if turn.as_ref().is_ok_and(|turn| turn.waited) {
-            writes.extend(self.queue().more_writes());
+        let guard = self.acquire_write_lock();
+        if guard.as_ref().is_ok_and(|guard| guard.waited) {
+            writes.extend(self.queue().drain_writes());
         }
         let n_writes = writes.len();
-        if turn.is_ok() && self.is_short() {
-            writes = self.refuse_growth(writes);
+        if guard.is_ok() && self.is_low_on_space() {
+            writes = self.reject_growth(writes);
             if writes.is_empty() {
                 return Ok(n_writes);
             }
         }
-        let result =
-            turn.and_then(|turn| self.group(turn, writes.iter().map(|write| Job::new(&write.txn))));
+        let result = guard.and_then(|guard| {
+            self.commit_group(guard, writes.iter().map(|write| Job::new(&write.txn)))
+        });
         match result {
             Ok(outcomes) => {
                 for (write, outcome) in writes.into_iter().zip(outcomes) {
-                    // Who no longer waits has dropped the receiver.
+                    // The caller may have stopped waiting.
                     drop(write.reply.send(Ok(outcome)));
                 }
             }
-            // What makes room can be written now.
-            Err(fault) if self.uses_reserve(&fault) => return self.write(writes),
-            // One bad transaction must not fail its neighbours.
-            Err(Fault::Unwritten(e)) if n_writes > 1 && !is_full(&e) => {
+            // Retry, since deletes can succeed now that the reserve is released.
+            Err(failure) if self.release_reserve_if_full(&failure) => return self.write(writes),
+            // Retry individually, so that one bad transaction does not fail the whole group.
+            Err(CommitError::RolledBack(e)) if n_writes > 1 && !is_full(&e) => {
                 writes.into_iter().try_for_each(|write| self.write(vec![write]).map(drop))?;
             }
-            Err(Fault::Unknown(e)) => {
+            Err(CommitError::Unknown(e)) => {
                 for write in writes {
                     drop(write.reply.send(Err(Error::Unknown(Some(e.to_string().into())))));
                 }
                 return Err(e);
             }
-            Err(fault) => {
-                tracing::warn!(error = %fault.unwritten(), "commit to the store");
+            Err(failure) => {
+                tracing::warn!(error = %failure.to_store_error(), "cannot commit to the store");
                 for write in writes {
-                    drop(write.reply.send(Err(fault.unwritten())));
+                    drop(write.reply.send(Err(failure.to_store_error())));
                 }
             }
         }
         Ok(n_writes)
     }
 
-    /// One transaction: every compare is checked against what is there, earlier writes of the same
-    /// group included.
-    fn group<'t>(
+    /// Commits the jobs in one SQLite transaction. Each job sees the writes of earlier ones.
+    fn commit_group<'t>(
         &mut self,
-        turn: Turn,
+        guard: WriteGuard,
         jobs: impl Iterator<Item = Job<'t>>,
-    ) -> Result<Vec<Outcome>, Fault> {
+    ) -> Result<Vec<Outcome>, CommitError> {
         self.statements.begin.execute([])?;
-        let done = self.absorb().and_then(|mut effects| {
+        let result = self.catch_up().and_then(|mut effects| {
             let apply = |job| self.statements.apply(job, &mut effects);
             let outcomes = jobs.map(apply).collect::<Result<Vec<_>, _>>()?;
             Ok((outcomes, effects))
         });
-        let (outcomes, mut effects) = self.end(done)?;
+        let (outcomes, mut effects) = self.finish(result)?;
         for (id, at) in std::mem::take(&mut effects.expiries) {
-            self.expiry.add(id, at);
+            self.expiry.schedule_row(id, at);
         }
         for (id, expires_ms, at) in std::mem::take(&mut effects.leases) {
-            self.expiry.lease(id, expires_ms, at);
+            self.expiry.schedule_lease(id, expires_ms, at);
         }
         if effects.head != self.head {
-            self.shared.told.advance(&turn, effects.head).map_err(|e| Fault::Unknown(e.into()))?;
-            self.show(effects);
-            drop(turn);
-            self.notifier.ring();
+            self.shared
+                .head_file
+                .advance(&guard, effects.head)
+                .map_err(|e| CommitError::Unknown(e.into()))?;
+            self.publish(effects);
+            drop(guard);
+            self.notifier.notify();
         }
         Ok(outcomes)
     }
 
-    /// Ends the open transaction: commits what went well, rolls back what did not.
-    fn end<T>(&mut self, done: rusqlite::Result<T>) -> Result<T, Fault> {
-        let fault = match done {
+    /// Commits the open transaction if `result` is `Ok`, and rolls it back otherwise.
+    fn finish<T>(&mut self, result: rusqlite::Result<T>) -> Result<T, CommitError> {
+        let failure = match result {
             Ok(value) => match self.statements.commit.execute([]) {
                 Ok(_) => return Ok(value),
-                // A full disk is found while the pages before the commit record are written.
-                Err(e) if is_full(&e) || is_busy(&e) => Fault::Unwritten(e),
-                Err(e) => Fault::Unknown(e.into()),
+                // A full disk is detected before the commit record is written, so the commit has
+                // definitely failed.
+                Err(e) if is_full(&e) || is_busy(&e) => CommitError::RolledBack(e),
+                Err(e) => CommitError::Unknown(e.into()),
             },
-            Err(e) => Fault::Unwritten(e),
+            Err(e) => CommitError::RolledBack(e),
         };
-        // SQLite has rolled back by itself after some errors.
+        // After some errors, SQLite has already rolled back.
         if !self.conn.is_autocommit()
             && let Err(e) = self.conn.execute_batch("ROLLBACK")
         {
-            return Err(Fault::Unknown(e.into()));
+            return Err(CommitError::Unknown(e.into()));
         }
-        Err(fault)
+        Err(failure)
     }
 
-    fn expire(&mut self, now: Instant) -> Result<(), Fatal> {
+    fn expire(&mut self, now: Instant) -> Result<(), FatalError> {
         let ids = self.expiry.take_due(now, EXPIRE_MAX);
         let leases = self.expiry.take_due_leases(now, EXPIRE_MAX);
         if ids.is_empty() && leases.is_empty() {
             return Ok(());
         }
-        let txns = ids.iter().filter_map(|id| self.statements.expire(*id).transpose());
-        let done =
-            txns.collect::<rusqlite::Result<Vec<_>>>().map_err(Fault::from).and_then(|txns| {
-                let ends: Vec<_> = leases.iter().map(|(lease, _)| end_of_lease(*lease)).collect();
-                let ends = ends.iter().zip(&leases);
-                let ends = ends.map(|(txn, end)| Job { txn, unrenewed: Some(*end) });
-                let turn = self.turn()?;
-                self.group(turn, txns.iter().map(Job::new).chain(ends))
+        let txns = ids.iter().filter_map(|id| self.statements.expire_row_txn(*id).transpose());
+        let result = txns
+            .collect::<rusqlite::Result<Vec<_>>>()
+            .map_err(CommitError::from)
+            .and_then(|txns| {
+                let revokes: Vec<_> =
+                    leases.iter().map(|(lease, _)| expire_lease_txn(*lease)).collect();
+                let revokes = revokes.iter().zip(&leases);
+                let revokes = revokes
+                    .map(|(txn, expires_ms)| Job { txn, expected_expiry: Some(*expires_ms) });
+                let guard = self.acquire_write_lock()?;
+                self.commit_group(guard, txns.iter().map(Job::new).chain(revokes))
             });
-        match done {
-            Ok(_) => self.reload(&leases),
-            Err(Fault::Unknown(e)) => return Err(e),
-            Err(fault) => {
-                // With it the next try succeeds.
-                self.uses_reserve(&fault);
-                tracing::warn!(error = %fault.unwritten(), "delete expired keys");
-                let again = now + EXPIRE_RETRY;
-                ids.iter().for_each(|id| self.expiry.add(*id, again));
-                leases.iter().for_each(|(id, end)| self.expiry.lease(*id, *end, again));
+        match result {
+            Ok(_) => self.reschedule_leases(&leases),
+            Err(CommitError::Unknown(e)) => return Err(e),
+            Err(failure) => {
+                // Releasing the reserve lets the retry succeed.
+                self.release_reserve_if_full(&failure);
+                tracing::warn!(error = %failure.to_store_error(), "cannot delete expired keys");
+                let retry_at = now + EXPIRE_RETRY;
+                ids.iter().for_each(|id| self.expiry.schedule_row(*id, retry_at));
+                leases.iter().for_each(|(id, expires_ms)| {
+                    self.expiry.schedule_lease(*id, *expires_ms, retry_at)
+                });
             }
         }
         Ok(())
     }
 
-    /// Takes up leases that were due and are still there: another process granted them anew.
-    fn reload(&mut self, leases: &[(LeaseId, i64)]) {
+    /// Reschedules leases that were due but still exist because another process renewed them.
+    fn reschedule_leases(&mut self, leases: &[(LeaseId, i64)]) {
         for (id, _) in leases {
             match self.statements.lease(*id) {
                 Ok(None) => {}
                 Ok(Some(LeaseRow { ttl_secs, expires_ms })) => {
-                    let left = expiry::left(ttl_secs, expires_ms, expiry::wall_ms());
-                    self.expiry.lease(*id, expires_ms, Instant::now() + left);
+                    let remaining = expiry::remaining_ttl(ttl_secs, expires_ms, expiry::wall_ms());
+                    self.expiry.schedule_lease(*id, expires_ms, Instant::now() + remaining);
                 }
-                Err(e) => tracing::warn!(error = %e, lease = id, "read a lease"),
+                Err(e) => tracing::warn!(error = %e, lease = id, "cannot read a lease"),
             }
         }
     }
 
-    fn compact(&mut self, now: Instant, busy: bool) -> Result<(), Fatal> {
+    fn compact(&mut self, now: Instant, busy: bool) -> Result<(), FatalError> {
         if !self.compactor.step_is_due(now) {
             return Ok(());
         }
         let target = self.compactor.target();
-        let is_short = self.shared.is_short.load(Ordering::Relaxed);
-        let done = self.begin().and_then(|_turn| {
+        let is_low_on_space = self.shared.is_low_on_space.load(Ordering::Relaxed);
+        let result = self.begin().and_then(|_guard| {
             let step = compact::step(self.conn, target).and_then(|compacted| {
-                let is_roomy = !is_short && compact::give_back(self.conn)?;
-                Ok(compact::Step { compacted, is_roomy })
+                let can_shrink = !is_low_on_space && compact::shrink_file(self.conn)?;
+                Ok(compact::StepOutcome { compacted, can_shrink })
             });
-            self.end(step)
+            self.finish(step)
         });
-        match done {
+        match result {
             Ok(step) => {
-                self.compactor.stepped(step, Instant::now(), busy);
+                self.compactor.record_step(step, Instant::now(), busy);
                 Ok(())
             }
-            Err(Fault::Unknown(e)) => {
-                self.compactor.failed(&|| Error::Unknown(Some(e.to_string().into())), now);
+            Err(CommitError::Unknown(e)) => {
+                self.compactor.record_failure(&|| Error::Unknown(Some(e.to_string().into())), now);
                 Err(e)
             }
-            Err(fault) => {
-                self.uses_reserve(&fault);
-                tracing::warn!(error = %fault.unwritten(), "compact the store");
-                self.compactor.failed(&|| fault.unwritten(), now);
+            Err(failure) => {
+                self.release_reserve_if_full(&failure);
+                tracing::warn!(error = %failure.to_store_error(), "cannot compact the store");
+                self.compactor.record_failure(&|| failure.to_store_error(), now);
                 Ok(())
             }
         }
     }
 
-    /// Moves the WAL into the file when it is long. `Err` is the end of the store: a sync failed.
-    fn checkpoint(&mut self) -> Result<(), Fatal> {
+    /// Checkpoints the WAL if it is large enough. A failed sync is fatal.
+    fn checkpoint(&mut self) -> Result<(), FatalError> {
         let pages = self.wal_pages.load(Ordering::Relaxed);
         if pages < CHECKPOINT_PAGES {
-            // SQLite has begun at the front again.
+            // SQLite has reset the WAL.
             self.checkpoint_at = CHECKPOINT_PAGES;
         }
-        let is_short = self.shared.is_short.load(Ordering::Relaxed);
-        if pages < if is_short { CHECKPOINT_PAGES_SHORT } else { self.checkpoint_at } {
+        let is_low_on_space = self.shared.is_low_on_space.load(Ordering::Relaxed);
+        if pages < if is_low_on_space { CHECKPOINT_PAGES_LOW_SPACE } else { self.checkpoint_at } {
             return Ok(());
         }
-        // A reader may keep SQLite from beginning at the front; then the next try is a good deal
-        // later, not after each commit.
+        // A reader may prevent the WAL from being reset. Raise the threshold so that we do not
+        // retry after every commit.
         self.checkpoint_at = pages + CHECKPOINT_PAGES;
-        self.note_leases()?;
-        // Without the turn it is for others to do.
-        let Ok(_turn) = self.turn() else { return Ok(()) };
+        self.record_ttl_progress()?;
+        // If the lock is unavailable, leave the checkpoint to a peer.
+        let Ok(_guard) = self.acquire_write_lock() else { return Ok(()) };
         let mode = if pages < WAL_PAGES_MAX { "PASSIVE" } else { "TRUNCATE" };
         match self.conn.query_row(&format!("PRAGMA wal_checkpoint({mode})"), [], |_| Ok(())) {
             Err(e) if is_full(&e) || is_busy(&e) => {
-                tracing::warn!(error = %e, "checkpoint the store");
+                tracing::warn!(error = %e, "cannot checkpoint the store");
                 Ok(())
             }
-            done => Ok(done?),
+            result => Ok(result?),
         }
     }
 }

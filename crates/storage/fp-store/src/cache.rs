@@ -1,13 +1,15 @@
-//! What lives in a store, kept in memory for reads, over any store.
+//! An in-memory read cache for any store.
 //!
-//! One task reads everything once, follows the store's watch, and keeps a short history, so that a
-//! read at a revision that has just been handed out is answered from memory too. A read of the
-//! newest state first asks the store for its head, and waits until memory has caught up.
+//! A background task loads all live keys and then follows the store's watch. It keeps a short
+//! history, so reads at recent revisions are cached too. A read of the newest state first fetches
+//! the store's head and waits for the cache to catch up. Writes, watches and leases go straight to
+//! the store.
 //!
-//! Invariants: an answer is what the store would have answered (a compaction through another
-//! server becomes known with the end of the short history); live rows and history together take no
-//! more than the limit, and a store that holds more is read itself.
-//! Deliberately absent: writes, watches and leases, which go through.
+//! Invariants:
+//! - The cache returns the same results as the store, except that it keeps serving its short
+//!   history after another server has compacted it.
+//! - Live rows and history together stay within the size limit. If the live rows do not fit, reads
+//!   go to the store.
 
 mod state;
 
@@ -25,18 +27,18 @@ use tokio::time::timeout;
 use self::state::State;
 use crate::store::Store;
 use crate::{
-    Error, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Placed, Row, Txn, Watcher,
+    Error, IndexedRow, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Row, Txn, Watcher,
     check_key, check_prefix,
 };
 
-/// Rows of a page while everything is read.
+/// The page size for the initial load.
 const PAGE_ROWS: usize = 1_000;
-/// How long a read waits for memory before it asks the store itself.
-const PATIENCE: Duration = Duration::from_millis(100);
-/// After a failure everything is read again so much later.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long a read waits for the cache to catch up before falling back to the store.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
+/// The delay before reloading the cache after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A store whose reads are answered from memory.
+/// A store that serves reads from an in-memory cache.
 pub struct CachedStore {
     inner: Arc<dyn Store>,
     shared: Arc<Shared>,
@@ -44,42 +46,45 @@ pub struct CachedStore {
 }
 
 struct Shared {
-    /// `None` until everything has been read, and when it is too much.
+    /// `None` until the cache is loaded, or if the store is too large to cache.
     state: RwLock<Option<State>>,
-    /// How far memory has come; zero while there is none.
-    upto: watch::Sender<Revision>,
+    /// The revision that the cache has reached, or zero while it is not loaded.
+    progress: watch::Sender<Revision>,
     bytes_max: usize,
 }
 
 impl CachedStore {
-    /// Keeps at most `bytes_max` bytes of keys and values. Must be called within a runtime.
+    /// Wraps `inner` with a cache of at most `bytes_max` bytes. Must be called within a Tokio
+    /// runtime.
     pub fn new(inner: Arc<dyn Store>, bytes_max: usize) -> Arc<Self> {
-        let (upto, _) = watch::channel(Revision::ZERO);
-        let shared = Arc::new(Shared { state: RwLock::new(None), upto, bytes_max });
+        let (progress, _) = watch::channel(Revision::ZERO);
+        let shared = Arc::new(Shared { state: RwLock::new(None), progress, bytes_max });
         let task = tokio::spawn(follow(inner.clone(), shared.clone()));
         Arc::new(Self { inner, shared, task })
     }
 
-    /// Answers from memory at `at` (zero: the newest), or `None`: the store is to be asked.
+    /// Reads from the cache at revision `at` (zero means the newest). Returns `None` if the caller
+    /// must query the store instead.
     async fn read<T>(
         &self,
         at: Revision,
         f: impl FnOnce(&State, Revision) -> T,
     ) -> Result<Option<T>, Error> {
-        if *self.shared.upto.borrow() == Revision::ZERO {
+        if *self.shared.progress.borrow() == Revision::ZERO {
             return Ok(None);
         }
-        let asked = if at == Revision::ZERO { self.inner.head().await? } else { at };
-        if *self.shared.upto.borrow() < asked {
-            let mut upto = self.shared.upto.subscribe();
-            let caught_up = upto.wait_for(|upto| *upto >= asked || *upto == Revision::ZERO);
-            // Whatever the reason, the store knows.
-            let _ = timeout(PATIENCE, caught_up).await;
+        let requested = if at == Revision::ZERO { self.inner.head().await? } else { at };
+        if *self.shared.progress.borrow() < requested {
+            let mut progress = self.shared.progress.subscribe();
+            let caught_up =
+                progress.wait_for(|progress| *progress >= requested || *progress == Revision::ZERO);
+            // If the cache does not catch up, the read falls back to the store.
+            let _ = timeout(CATCH_UP_TIMEOUT, caught_up).await;
         }
         let state = self.shared.state.read();
         Ok(state.as_ref().and_then(|state| {
-            let at = if at == Revision::ZERO { state.upto().max(asked) } else { at };
-            state.holds(at).then(|| f(state, at))
+            let at = if at == Revision::ZERO { state.progress().max(requested) } else { at };
+            state.covers(at).then(|| f(state, at))
         }))
     }
 }
@@ -93,33 +98,34 @@ impl Drop for CachedStore {
 impl Shared {
     fn drop_state(&self) {
         *self.state.write() = None;
-        self.upto.send_replace(Revision::ZERO);
+        self.progress.send_replace(Revision::ZERO);
     }
 }
 
-/// Reads and follows until the store is closed or too large.
+/// Keeps the cache up to date, reloading it after errors. Returns if the store becomes too large.
 async fn follow(store: Arc<dyn Store>, shared: Arc<Shared>) {
     loop {
-        let ended = load(&*store, &shared).await;
+        let result = load_and_watch(&*store, &shared).await;
         shared.drop_state();
-        match ended {
+        match result {
             Ok(()) => {
                 let limit = shared.bytes_max;
-                tracing::warn!(limit, "the store holds more than the cache may: it is read itself");
+                tracing::warn!(limit, "the store exceeds the cache limit, disabling the cache");
                 return;
             }
             Err(Error::Unavailable { .. }) if store.head().await.is_err() => {}
-            Err(error) => tracing::info!(%error, "the cache of the store begins anew"),
+            Err(error) => tracing::info!(%error, "reloading the store cache"),
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 
-/// `Ok` is the end of it: the store holds too much.
-async fn load(store: &dyn Store, shared: &Shared) -> Result<(), Error> {
+/// Loads the cache and then applies watch events. Returns `Ok` when the store is too large to cache
+/// or the cache was closed.
+async fn load_and_watch(store: &dyn Store, shared: &Shared) -> Result<(), Error> {
     let at = store.head().await?;
     let mut state = State::new(at, shared.bytes_max);
-    // A store takes zero for the newest, and at revision zero nothing lives.
+    // Nothing exists at revision zero, but the store would treat zero as the newest revision.
     let mut more = at > Revision::ZERO;
     let mut after: Option<Key> = None;
     while more {
@@ -127,25 +133,25 @@ async fn load(store: &dyn Store, shared: &Shared) -> Result<(), Error> {
         let page = store.list(query).await?;
         (after, more) = (page.rows.last().map(|row| row.key.clone()), page.more);
         page.rows.into_iter().for_each(|row| state.insert(row));
-        if state.is_over() {
+        if state.is_over_limit() {
             return Ok(());
         }
     }
     let mut watcher = store.watch("", at.next()).await?;
     *shared.state.write() = Some(state);
-    shared.upto.send_replace(at);
+    shared.progress.send_replace(at);
     loop {
         let batch = watcher.next().await?;
-        let upto = {
+        let progress = {
             let mut state = shared.state.write();
             let Some(state) = state.as_mut() else { return Ok(()) };
             state.apply(batch);
-            if state.is_over() {
+            if state.is_over_limit() {
                 return Ok(());
             }
-            state.upto()
+            state.progress()
         };
-        shared.upto.send_replace(upto);
+        shared.progress.send_replace(progress);
     }
 }
 
@@ -171,8 +177,12 @@ impl Store for CachedStore {
         }
     }
 
-    async fn read_all(&self, prefix: &str, to: Sender<Vec<Placed>>) -> Result<Revision, Error> {
-        self.inner.read_all(prefix, to).await
+    async fn read_all(
+        &self,
+        prefix: &str,
+        sender: Sender<Vec<IndexedRow>>,
+    ) -> Result<Revision, Error> {
+        self.inner.read_all(prefix, sender).await
     }
 
     async fn count(&self, prefix: &str, at: Revision) -> Result<u64, Error> {
@@ -226,7 +236,7 @@ impl Store for CachedStore {
     async fn compact(&self, at: Revision) -> Result<Revision, Error> {
         let compacted = self.inner.compact(at).await?;
         if let Some(state) = self.shared.state.write().as_mut() {
-            state.forget_below(compacted);
+            state.compact(compacted);
         }
         Ok(compacted)
     }
@@ -235,8 +245,8 @@ impl Store for CachedStore {
         self.inner.compacted().await
     }
 
-    async fn ended(&self) -> String {
-        self.inner.ended().await
+    async fn stopped(&self) -> String {
+        self.inner.stopped().await
     }
 
     async fn close(&self) {

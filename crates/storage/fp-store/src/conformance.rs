@@ -1,7 +1,7 @@
-//! The conformance suite: what every backend must do.
+//! The conformance suite that every backend must pass.
 //!
-//! Each property is a function that takes an empty store of its own; [`run_all`] runs them all.
-//! A property panics where it does not hold.
+//! Each property is a function that takes a fresh, empty store and panics if the property does not
+//! hold. [`run_all`] runs them all.
 
 mod calls;
 pub mod leases;
@@ -14,48 +14,50 @@ use fp_base::Revision;
 use futures_util::future::join_all;
 
 pub use self::calls::events_up_to;
-use self::calls::{PATIENCE, delete, get, head, list, next, put, row, set, watch};
+use self::calls::{TIMEOUT, delete, get, head, list, next, put, row, set, watch};
 use crate::store::Store;
 use crate::{
-    Compare, Error, Event, EventKind, KEY_BYTES_MAX, Key, Life, ListQuery, Op, Outcome, Placed,
-    Row, Txn, VALUE_BYTES_MAX, Watcher,
+    Compare, Error, Event, EventKind, IndexedRow, KEY_BYTES_MAX, Key, Lifetime, ListQuery, Op,
+    Outcome, Row, Txn, VALUE_BYTES_MAX, Watcher,
 };
 
-/// Runs every property, each on a store that `make` has just made.
-pub async fn run_all(make: impl AsyncFn() -> Arc<dyn Store>) {
-    last_keys(make().await).await;
-    run_all_but_last_keys(make).await;
+/// Runs every property, each on a fresh store from `new_store`.
+pub async fn run_all(new_store: impl AsyncFn() -> Arc<dyn Store>) {
+    max_char_keys(new_store().await).await;
+    run_all_but_max_char_keys(new_store).await;
 }
 
-/// The same for a store whose keys begin with `/` or a letter, as they do behind the gRPC endpoint.
-pub async fn run_all_but_last_keys(make: impl AsyncFn() -> Arc<dyn Store>) {
-    one_key(make().await).await;
-    reads_at_revisions(make().await).await;
-    pages(make().await).await;
-    everything(make().await).await;
-    prefixes_and_counts(make().await).await;
-    compares(make().await).await;
-    guards(make().await).await;
-    unchanged_ranges(make().await).await;
-    counts_of_ranges(make().await).await;
-    transactions(make().await).await;
-    rivals(make().await).await;
-    watch_of_one_key(make().await).await;
-    watch_from_everywhere(make().await).await;
-    watch_of_whole_transactions(make().await).await;
-    watch_under_writers(make().await).await;
-    the_future(make().await).await;
-    compaction(make().await).await;
-    compaction_of_much(make().await).await;
-    leases::keys_with_a_ttl(make().await).await;
-    leases::keys_under_a_lease(make().await).await;
-    leases::ends_of_leases(make().await).await;
-    limits(make().await).await;
-    closing(make().await).await;
+/// Like [`run_all`], for stores that require keys to start with `/` or a letter, such as the gRPC
+/// endpoint.
+pub async fn run_all_but_max_char_keys(new_store: impl AsyncFn() -> Arc<dyn Store>) {
+    key_lifecycle(new_store().await).await;
+    reads_at_revisions(new_store().await).await;
+    pagination(new_store().await).await;
+    read_all_matches_list(new_store().await).await;
+    prefixes_and_counts(new_store().await).await;
+    compares(new_store().await).await;
+    guards(new_store().await).await;
+    unchanged_ranges(new_store().await).await;
+    range_counts(new_store().await).await;
+    transactions(new_store().await).await;
+    concurrent_increments(new_store().await).await;
+    watch_single_key(new_store().await).await;
+    watch_from_any_revision(new_store().await).await;
+    watch_never_splits_transactions(new_store().await).await;
+    watch_with_concurrent_writers(new_store().await).await;
+    future_revisions(new_store().await).await;
+    compaction(new_store().await).await;
+    large_compaction(new_store().await).await;
+    leases::keys_with_a_ttl(new_store().await).await;
+    leases::keys_with_a_lease(new_store().await).await;
+    leases::lease_expiry(new_store().await).await;
+    limits(new_store().await).await;
+    closing(new_store().await).await;
 }
 
-/// Create, get, update, delete, create again: revisions grow, `created` follows the life.
-pub async fn one_key(store: Arc<dyn Store>) {
+/// Creates, updates, deletes and recreates a key. Revisions increase, and `created` only changes
+/// when the key is recreated.
+pub async fn key_lifecycle(store: Arc<dyn Store>) {
     let start = head(&store).await;
     assert_eq!(get(&store, "/a").await, None);
     let created = put(&store, "/a", "1").await;
@@ -63,22 +65,22 @@ pub async fn one_key(store: Arc<dyn Store>) {
     assert_eq!(get(&store, "/a").await, Some(row("/a", "1", created, created)));
     let updated = put(&store, "/a", "2").await;
     assert_eq!(get(&store, "/a").await, Some(row("/a", "2", updated, created)));
-    let deleted = delete(&store, "/a").await.expect("it is there");
+    let deleted = delete(&store, "/a").await.expect("the key exists");
     assert!(created < updated && updated < deleted);
     assert_eq!(get(&store, "/a").await, None);
-    assert_eq!(delete(&store, "/a").await, None, "a delete of nothing takes no revision");
+    assert_eq!(delete(&store, "/a").await, None, "deleting a missing key consumes no revision");
     assert_eq!(head(&store).await, deleted);
     let again = put(&store, "/a", "").await;
     assert_eq!(again, deleted.next());
     assert_eq!(get(&store, "/a").await, Some(row("/a", "", again, again)));
 }
 
-/// A get, list or count at a revision answers as it was then.
+/// A get, list or count at a past revision returns the state at that revision.
 pub async fn reads_at_revisions(store: Arc<dyn Store>) {
     let one = put(&store, "/k/a", "1").await;
     let two = put(&store, "/k/b", "1").await;
     let three = put(&store, "/k/a", "2").await;
-    let four = delete(&store, "/k/b").await.expect("it is there");
+    let four = delete(&store, "/k/b").await.expect("the key exists");
     let a1 = row("/k/a", "1", one, one);
     let b1 = row("/k/b", "1", two, two);
     let a2 = row("/k/a", "2", three, one);
@@ -96,14 +98,14 @@ pub async fn reads_at_revisions(store: Arc<dyn Store>) {
         assert!(!page.more);
         assert_eq!(store.count("/k/", at).await.expect("count"), rows.len() as u64, "at {at}");
         for key in ["/k/a", "/k/b"] {
-            let wanted = rows.iter().find(|row| &*row.key == key).cloned();
-            assert_eq!(store.get(key, at).await.expect("get"), wanted, "{key} at {at}");
+            let expected = rows.iter().find(|row| &*row.key == key).cloned();
+            assert_eq!(store.get(key, at).await.expect("get"), expected, "{key} at {at}");
         }
     }
 }
 
-/// Pages of any size at one revision make the whole, whatever is written meanwhile.
-pub async fn pages(store: Arc<dyn Store>) {
+/// Paging at a fixed revision yields the full list, regardless of page size and concurrent writes.
+pub async fn pagination(store: Arc<dyn Store>) {
     const N: usize = 23;
     for i in 0..N {
         put(&store, &format!("/p/{i:02}"), "x").await;
@@ -138,8 +140,8 @@ pub async fn pages(store: Arc<dyn Store>) {
     assert_eq!(list(&store, before).await.rows, all.rows);
 }
 
-/// Everything at once is what a list has, whatever was there before.
-pub async fn everything(store: Arc<dyn Store>) {
+/// `read_all` returns the same rows as a list, even after updates and deletes.
+pub async fn read_all_matches_list(store: Arc<dyn Store>) {
     let key = |i: usize| format!("/p/{:02}", i * 7 % 40);
     for i in 0..40 {
         put(&store, &key(i), "x").await;
@@ -151,27 +153,27 @@ pub async fn everything(store: Arc<dyn Store>) {
     put(&store, "/q", "outside").await;
     let (sender, mut pages) = tokio::sync::mpsc::channel(1);
     let receive = async {
-        let mut rows = Vec::<Placed>::new();
+        let mut rows = Vec::<IndexedRow>::new();
         while let Some(page) = pages.recv().await {
             rows.extend(page);
         }
-        rows.sort_by_key(|placed| placed.place);
-        rows.into_iter().map(|placed| placed.row).collect::<Vec<_>>()
+        rows.sort_by_key(|indexed| indexed.index);
+        rows.into_iter().map(|indexed| indexed.row).collect::<Vec<_>>()
     };
     let (at, rows) = tokio::join!(store.read_all("/p/", sender), receive);
     let all = list(&store, ListQuery { prefix: "/p/", ..ListQuery::default() }).await;
     assert_eq!((at.expect("read"), rows), (all.revision, all.rows));
 }
 
-/// A prefix takes exactly the keys that begin with it, in byte order.
+/// A prefix selects exactly the keys that start with it, in byte order.
 pub async fn prefixes_and_counts(store: Arc<dyn Store>) {
     let keys = ["/a", "/a/", "/a/b", "/a/b/c", "/a0", "/a\u{e9}", "/b", "/b\u{10ffff}x", "b"];
     let prefixes = ["", "/", "/a", "/a/", "/a/b", "/a\u{e9}", "/b\u{10ffff}", "/c", "b"];
     check_prefixes(&store, &keys, &prefixes).await;
 }
 
-/// Nothing comes after the keys of a prefix of the last characters there are.
-pub async fn last_keys(store: Arc<dyn Store>) {
+/// Prefixes that consist of `char::MAX` work, although their range has no upper bound.
+pub async fn max_char_keys(store: Arc<dyn Store>) {
     let keys = ["/a", "\u{10ffff}", "\u{10ffff}x", "\u{10ffff}\u{10ffff}x"];
     check_prefixes(&store, &keys, &["", "/", "\u{10ffff}", "\u{10ffff}\u{10ffff}"]).await;
 }
@@ -181,20 +183,21 @@ async fn check_prefixes(store: &Arc<dyn Store>, keys: &[&str], prefixes: &[&str]
         put(store, key, "x").await;
     }
     for prefix in prefixes.iter().copied() {
-        let wanted: Vec<_> = keys.iter().filter(|key| key.starts_with(prefix)).collect();
+        let expected: Vec<_> = keys.iter().filter(|key| key.starts_with(prefix)).collect();
         let page = list(store, ListQuery { prefix, ..ListQuery::default() }).await;
         let found: Vec<_> = page.rows.iter().map(|row| &*row.key).collect();
-        assert!(found.iter().eq(wanted.iter().copied()), "{prefix:?}: {found:?}");
+        assert!(found.iter().eq(expected.iter().copied()), "{prefix:?}: {found:?}");
         let n = store.count(prefix, Revision::ZERO).await.expect("count");
-        assert_eq!(n, wanted.len() as u64, "{prefix:?}");
+        assert_eq!(n, expected.len() as u64, "{prefix:?}");
     }
 }
 
-/// Compares hold or fail as the key is; a failure shows every row and writes nothing.
+/// Compares reflect the state of their keys. A failed transaction returns all compared rows and
+/// writes nothing.
 pub async fn compares(store: Arc<dyn Store>) {
     let at = put(&store, "/there", "1").await;
     put(&store, "/gone", "1").await;
-    let gone_at = delete(&store, "/gone").await.expect("it is there");
+    let deleted_at = delete(&store, "/gone").await.expect("the key exists");
     let absent = |key: &str| Compare::Absent(key.into());
     let is_at = |key: &str, at| Compare::At(key.into(), at);
     let cases = [
@@ -204,12 +207,12 @@ pub async fn compares(store: Arc<dyn Store>) {
         (is_at("/there", at), true),
         (is_at("/there", Revision(at.0 - 1)), false),
         (is_at("/there", Revision::ZERO), false),
-        (is_at("/gone", gone_at), false),
+        (is_at("/gone", deleted_at), false),
         (is_at("/never", Revision::ZERO), false),
     ];
     for (compare, holds) in cases {
         let before = head(&store).await;
-        let there = get(&store, "/there").await;
+        let existing = get(&store, "/there").await;
         let second = is_at("/there", at);
         let ops = vec![set("/other", "x")];
         let txn = Txn { compares: vec![second, compare.clone()], ops };
@@ -220,19 +223,19 @@ pub async fn compares(store: Arc<dyn Store>) {
             }
             Outcome::Failed(rows) => {
                 assert!(!holds, "{compare:?}");
-                let shown = if compare.key().is_some_and(|key| &**key == "/there") {
-                    there.clone()
+                let compared = if compare.key().is_some_and(|key| &**key == "/there") {
+                    existing.clone()
                 } else {
                     None
                 };
-                assert_eq!(rows, [there, shown], "{compare:?}");
+                assert_eq!(rows, [existing, compared], "{compare:?}");
                 assert_eq!(head(&store).await, before);
             }
         }
     }
 }
 
-/// A compare on a key that is not written guards those that are.
+/// A compare on one key guards writes to other keys.
 pub async fn guards(store: Arc<dyn Store>) {
     let epoch = put(&store, "/epoch", "1").await;
     let guarded = |key: &str, at| Txn {
@@ -249,11 +252,11 @@ pub async fn guards(store: Arc<dyn Store>) {
     assert!(matches!(store.commit(guarded("/b", later)).await, Ok(Outcome::Committed(_))));
 }
 
-/// The writes of a transaction take consecutive revisions, or one; deletes of nothing take none; a
-/// later write sees an earlier one.
+/// The writes of a transaction get consecutive revisions or share one. Deleting a missing key
+/// consumes no revision. Later writes see earlier ones.
 pub async fn transactions(store: Arc<dyn Store>) {
     if store.limits().txn_keys_are_distinct {
-        return transactions_of_distinct_keys(store).await;
+        return transactions_with_distinct_keys(store).await;
     }
     put(&store, "/b", "old").await;
     let before = head(&store).await;
@@ -270,8 +273,8 @@ pub async fn transactions(store: Arc<dyn Store>) {
         Outcome::Committed(revisions) => revisions,
         failed => panic!("{failed:?}"),
     };
-    let wanted: Vec<_> = (1..=6).map(|i| Revision(before.0 + i)).collect();
-    assert_eq!(revisions, wanted);
+    let expected: Vec<_> = (1..=6).map(|i| Revision(before.0 + i)).collect();
+    assert_eq!(revisions, expected);
     assert_eq!(head(&store).await, revisions[5]);
     let page = list(&store, ListQuery::default()).await;
     let [a, _, c1, c2, ..] = revisions[..] else { unreachable!("six revisions") };
@@ -280,7 +283,7 @@ pub async fn transactions(store: Arc<dyn Store>) {
     assert!(matches!(nothing, Outcome::Committed(revisions) if revisions.is_empty()));
 }
 
-async fn transactions_of_distinct_keys(store: Arc<dyn Store>) {
+async fn transactions_with_distinct_keys(store: Arc<dyn Store>) {
     put(&store, "/b", "old").await;
     let before = head(&store).await;
     let ops = vec![
@@ -310,13 +313,13 @@ async fn transactions_of_distinct_keys(store: Arc<dyn Store>) {
     assert_eq!(head(&store).await, c);
 }
 
-/// A range that was read is a condition: no write into it since, not even of a key that was absent.
-/// Whether a key that was created and deleted again since counts is the store's own affair.
+/// `Compare::Unchanged` fails after any write in its range, including a create. A store may or may
+/// not detect a key that was created and then deleted.
 pub async fn unchanged_ranges(store: Arc<dyn Store>) {
     put(&store, "/r/a", "1").await;
     let deleted = put(&store, "/r/b", "1").await;
     put(&store, "/s", "1").await;
-    let since = delete(&store, "/r/b").await.expect("it is there");
+    let since = delete(&store, "/r/b").await.expect("the key exists");
     let holds = async |from: &str, end: Option<&str>, since| {
         let (from, end) = (from.into(), end.map(Into::into));
         let compares = vec![Compare::Unchanged { from, end, since }];
@@ -331,38 +334,41 @@ pub async fn unchanged_ranges(store: Arc<dyn Store>) {
     assert!(holds("/r/", Some("/r0"), since).await);
     assert!(!holds("/r/", Some("/r0"), deleted).await, "a delete is a write");
     assert!(holds("/r/c", Some("/r0"), deleted).await);
-    assert!(holds("", Some("/r/b"), deleted).await, "the end is not in it");
+    assert!(holds("", Some("/r/b"), deleted).await, "the end is exclusive");
     assert!(!holds("", None, deleted).await);
     let new = put(&store, "/r/new\u{e9}", "1").await;
-    assert!(!holds("/r/", Some("/r0"), since).await, "a key that was not there");
+    assert!(!holds("/r/", Some("/r0"), since).await, "a key was created");
     assert!(holds("/r/", Some("/r/new"), since).await);
     assert!(holds("/r/new\0", Some("/r/new\u{e9}"), since).await);
     assert!(holds("", None, new).await);
-    // A key that was there, and is there again, is another one.
-    delete(&store, "/r/a").await.expect("it is there");
-    assert!(!holds("/r/", Some("/r0"), new).await, "a key that was there is gone");
+    // Deleting and recreating a key counts as a change.
+    delete(&store, "/r/a").await.expect("the key exists");
+    assert!(!holds("/r/", Some("/r0"), new).await, "a key was deleted");
     put(&store, "/r/a", "1").await;
     assert!(!holds("/r/", Some("/r0"), new).await, "the same value at another revision");
-    // Beside a key that came and went, a write counts as it does alone.
+    // A key that was created and then deleted does not mask other writes.
     let since = put(&store, "/r/a", "2").await;
-    put(&store, "/r/passing", "1").await;
-    delete(&store, "/r/passing").await.expect("it is there");
+    put(&store, "/r/transient", "1").await;
+    delete(&store, "/r/transient").await.expect("the key exists");
     put(&store, "/r/a", "2").await;
-    assert!(!holds("/r/", Some("/r0"), since).await, "a write beside a key that came and went");
-    put(&store, "/r/passing", "1").await;
-    assert!(!holds("/r/passing", Some("/r/passing0"), since).await, "it came again, and lives");
+    assert!(!holds("/r/", Some("/r0"), since).await, "another key was updated");
+    put(&store, "/r/transient", "1").await;
+    assert!(!holds("/r/transient", Some("/r/transient0"), since).await, "the key was recreated");
     let new = head(&store).await;
-    // A transaction that does not hold writes nothing.
+    // A failed transaction writes nothing.
     let compares = vec![Compare::Unchanged { from: "".into(), end: None, since }];
     let txn = Txn { compares, ops: vec![set("/r/a", "2")] };
     assert!(matches!(store.commit(txn).await.expect("commit"), Outcome::Failed(_)));
     assert_eq!(head(&store).await, new);
     store.compact(new).await.expect("compact");
-    assert!(!holds("/never/", Some("/never0"), since).await, "what is compacted is not known");
+    assert!(
+        !holds("/never/", Some("/never0"), since).await,
+        "the compare fails at a compacted revision"
+    );
 }
 
-/// Counts between any two strings.
-pub async fn counts_of_ranges(store: Arc<dyn Store>) {
+/// `count_range` accepts any strings as bounds.
+pub async fn range_counts(store: Arc<dyn Store>) {
     for key in ["/c/a", "/c/b", "/c/b/x", "/c/c", "/d"] {
         put(&store, key, "1").await;
     }
@@ -385,15 +391,16 @@ pub async fn counts_of_ranges(store: Arc<dyn Store>) {
     assert!(matches!(future, Error::Future { .. }));
 }
 
-/// Of rivals for one key at one revision exactly one wins: no increment is lost.
-pub async fn rivals(store: Arc<dyn Store>) {
-    const RIVALS: usize = 8;
+/// When several writers update a key from the same revision, exactly one wins, so no increment is
+/// lost.
+pub async fn concurrent_increments(store: Arc<dyn Store>) {
+    const WRITERS: usize = 8;
     const EACH: usize = 10;
     put(&store, "/n", "0").await;
     let increment = async || {
         for _ in 0..EACH {
             loop {
-                let now = get(&store, "/n").await.expect("it is there");
+                let now = get(&store, "/n").await.expect("the key exists");
                 let n: usize = std::str::from_utf8(&now.value).unwrap().parse().unwrap();
                 let txn = Txn {
                     compares: vec![Compare::At(now.key, now.revision)],
@@ -405,19 +412,19 @@ pub async fn rivals(store: Arc<dyn Store>) {
             }
         }
     };
-    join_all((0..RIVALS).map(|_| increment())).await;
-    let end = get(&store, "/n").await.expect("it is there");
-    assert_eq!(end.value, (RIVALS * EACH).to_string());
+    join_all((0..WRITERS).map(|_| increment())).await;
+    let end = get(&store, "/n").await.expect("the key exists");
+    assert_eq!(end.value, (WRITERS * EACH).to_string());
 }
 
-/// Kinds, values before and revisions of the events of one key.
-pub async fn watch_of_one_key(store: Arc<dyn Store>) {
+/// The events of a key have the right kinds, revisions and previous values.
+pub async fn watch_single_key(store: Arc<dyn Store>) {
     let from = head(&store).await.next();
     let mut live = watch(&store, "/a", from).await;
     let one = put(&store, "/a", "1").await;
     let two = put(&store, "/a", "2").await;
     put(&store, "/other", "x").await;
-    let three = delete(&store, "/a").await.expect("it is there");
+    let three = delete(&store, "/a").await.expect("the key exists");
     let four = put(&store, "/a", "3").await;
     let event = |kind, row, previous: Option<(&str, Revision)>| Event {
         kind,
@@ -425,22 +432,22 @@ pub async fn watch_of_one_key(store: Arc<dyn Store>) {
         previous: previous.map(|(value, _)| Bytes::copy_from_slice(value.as_bytes())),
         previous_revision: previous.map_or(Revision::ZERO, |(_, at)| at),
     };
-    let wanted = [
+    let expected = [
         event(EventKind::Created, row("/a", "1", one, one), None),
         event(EventKind::Updated, row("/a", "2", two, one), Some(("1", one))),
         event(EventKind::Deleted, row("/a", "2", three, one), Some(("2", two))),
         event(EventKind::Created, row("/a", "3", four, four), None),
     ];
-    assert_eq!(events_up_to(&mut live, four).await, wanted);
+    assert_eq!(events_up_to(&mut live, four).await, expected);
     let mut later = watch(&store, "/a", from).await;
-    assert_eq!(events_up_to(&mut later, four).await, wanted);
-    // An unrelated write is progress, and nothing else.
+    assert_eq!(events_up_to(&mut later, four).await, expected);
+    // An unrelated write only advances the progress.
     let other = put(&store, "/other", "y").await;
     assert_eq!(events_up_to(&mut live, other).await, []);
 }
 
-/// A watch from any revision has exactly the events from there on, so any of them resumes.
-pub async fn watch_from_everywhere(store: Arc<dyn Store>) {
+/// A watch can resume from any revision, and delivers exactly the events from that revision on.
+pub async fn watch_from_any_revision(store: Arc<dyn Store>) {
     const N: i64 = 20;
     let start = head(&store).await;
     for i in 0..N {
@@ -459,11 +466,11 @@ pub async fn watch_from_everywhere(store: Arc<dyn Store>) {
     }
     let mut all = watch(&store, "", Revision::ZERO).await;
     let found = events_up_to(&mut all, end).await;
-    assert_eq!(found.len() as i64, N + 1, "zero is from the beginning");
+    assert_eq!(found.len() as i64, N + 1, "zero means from the beginning");
 }
 
 /// No batch, live or from history, ends inside a transaction.
-pub async fn watch_of_whole_transactions(store: Arc<dyn Store>) {
+pub async fn watch_never_splits_transactions(store: Arc<dyn Store>) {
     const N: usize = 40;
     const WRITES: usize = 90;
     let from = head(&store).await.next();
@@ -478,7 +485,7 @@ pub async fn watch_of_whole_transactions(store: Arc<dyn Store>) {
         let mut n_events = 0;
         while n_events < N * WRITES {
             let batch = next(watcher).await;
-            assert_eq!(batch.events.len() % WRITES, 0, "a transaction came in part");
+            assert_eq!(batch.events.len() % WRITES, 0, "a batch split a transaction");
             n_events += batch.events.len();
         }
     };
@@ -487,8 +494,9 @@ pub async fn watch_of_whole_transactions(store: Arc<dyn Store>) {
     check(&mut watch(&store, "/t/", from).await).await;
 }
 
-/// Under many writers each watcher gets every event once, in order, and its copy ends equal.
-pub async fn watch_under_writers(store: Arc<dyn Store>) {
+/// With concurrent writers, each watcher gets every event once and in order, and ends up with an
+/// exact copy of the store.
+pub async fn watch_with_concurrent_writers(store: Arc<dyn Store>) {
     const WRITERS: usize = 8;
     const EACH: usize = 40;
     let from = head(&store).await.next();
@@ -501,7 +509,7 @@ pub async fn watch_under_writers(store: Arc<dyn Store>) {
                 put(&store, &key, &format!("{n} {i}")).await;
             }
         }
-        // So that each watcher knows where to end.
+        // A marker that lets the watchers stop.
         put(&store, &format!("/s/end{n}"), "end").await;
     };
     let follow = async || {
@@ -528,16 +536,15 @@ pub async fn watch_under_writers(store: Arc<dyn Store>) {
     let writers = join_all((0..WRITERS).map(write));
     let (_, copies) = futures_util::future::join(writers, join_all((0..3).map(|_| follow()))).await;
     let page = list(&store, ListQuery { prefix: "/s/", ..ListQuery::default() }).await;
-    let truth: BTreeMap<_, _> = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
-    copies.iter().for_each(|copy| assert_eq!(*copy, truth));
+    let expected: BTreeMap<_, _> = page.rows.into_iter().map(|row| (row.key, row.value)).collect();
+    copies.iter().for_each(|copy| assert_eq!(*copy, expected));
 }
 
-/// A read of what has not happened is an error that says so; a watch of it waits.
-pub async fn the_future(store: Arc<dyn Store>) {
+/// A read at a future revision fails with `Error::Future`, while a watch waits for the revision.
+pub async fn future_revisions(store: Arc<dyn Store>) {
     let newest = put(&store, "/a", "1").await;
     let at = newest.next();
-    let future =
-        |e: Error| matches!(e, Error::Future { asked, newest: n } if asked == at && n == newest);
+    let future = |e: Error| matches!(e, Error::Future { requested, newest: n } if requested == at && n == newest);
     assert!(future(store.get("/a", at).await.unwrap_err()));
     assert!(future(store.list(ListQuery { at, ..ListQuery::default() }).await.unwrap_err()));
     assert!(future(store.count("", at).await.unwrap_err()));
@@ -549,21 +556,25 @@ pub async fn the_future(store: Arc<dyn Store>) {
     assert_eq!(found.iter().map(|event| event.row.revision).collect::<Vec<_>>(), [last]);
 }
 
-/// Compaction forgets what was before and nothing else.
+/// Compaction discards older history and nothing else.
 pub async fn compaction(store: Arc<dyn Store>) {
     let live = put(&store, "/live", "1").await;
     put(&store, "/changed", "1").await;
     put(&store, "/deleted", "1").await;
     put(&store, "/changed", "2").await;
-    let at = delete(&store, "/deleted").await.expect("it is there");
+    let at = delete(&store, "/deleted").await.expect("the key exists");
     let changed = put(&store, "/changed", "3").await;
-    let late = delete(&store, "/live").await.expect("it is there");
+    let late = delete(&store, "/live").await.expect("the key exists");
     let before = store.list(ListQuery { at, ..ListQuery::default() }).await.expect("list").rows;
     let newest = list(&store, ListQuery::default()).await.rows;
 
     assert_eq!(store.compact(at).await.expect("compact"), at);
     assert_eq!(store.compacted().await.expect("compacted"), at);
-    assert_eq!(store.compact(live).await.expect("compact"), at, "an earlier one is done already");
+    assert_eq!(
+        store.compact(live).await.expect("compact"),
+        at,
+        "compacting to an earlier revision is a no-op"
+    );
     assert_eq!(list(&store, ListQuery::default()).await.rows, newest);
     assert_eq!(list(&store, ListQuery { at, ..ListQuery::default() }).await.rows, before);
     assert_eq!(head(&store).await, late);
@@ -576,8 +587,8 @@ pub async fn compaction(store: Arc<dyn Store>) {
     ));
     assert!(is_compacted(store.count("", old).await.unwrap_err()));
     for from in [Revision::ZERO, old, at] {
-        let refused = store.watch("", from).await.err().expect("it is compacted");
-        assert!(is_compacted(refused), "from {from}");
+        let error = store.watch("", from).await.err().expect("the revision is compacted");
+        assert!(is_compacted(error), "from {from}");
     }
     let mut rest = watch(&store, "", at.next()).await;
     let found: Vec<_> = events_up_to(&mut rest, late).await;
@@ -585,7 +596,8 @@ pub async fn compaction(store: Arc<dyn Store>) {
     assert_eq!(kinds, [(EventKind::Updated, changed), (EventKind::Deleted, late)]);
     assert_eq!(found[0].previous.as_deref(), Some(&b"2"[..]));
 
-    // Up to the newest, which here is a delete: nothing is reused, keys live again.
+    // Compact to the head, which is a delete. Revisions must not be reused, and deleted keys can be
+    // recreated.
     assert_eq!(store.compact(late).await.expect("compact"), late);
     assert_eq!(head(&store).await, late);
     assert_eq!(list(&store, ListQuery::default()).await.rows, newest);
@@ -596,8 +608,8 @@ pub async fn compaction(store: Arc<dyn Store>) {
     assert_eq!(head(&store).await, Revision(late.0 + 2));
 }
 
-/// A long history is compacted while it grows, and the live state is what it was.
-pub async fn compaction_of_much(store: Arc<dyn Store>) {
+/// Compacting a long history during a write preserves the live state.
+pub async fn large_compaction(store: Arc<dyn Store>) {
     const ROUNDS: usize = 60;
     const KEYS: usize = 20;
     for round in 0..ROUNDS {
@@ -607,12 +619,12 @@ pub async fn compaction_of_much(store: Arc<dyn Store>) {
         });
         store.commit(Txn { compares: vec![], ops: ops.collect() }).await.expect("commit");
     }
-    let truth = list(&store, ListQuery::default()).await;
-    let compact = store.compact(truth.revision);
+    let expected = list(&store, ListQuery::default()).await;
+    let compact = store.compact(expected.revision);
     let (done, _) = futures_util::future::join(compact, put(&store, "/z", "meanwhile")).await;
-    assert_eq!(done.expect("compact"), truth.revision);
-    let now = list(&store, ListQuery { at: truth.revision, ..ListQuery::default() }).await;
-    assert_eq!(now.rows, truth.rows);
+    assert_eq!(done.expect("compact"), expected.revision);
+    let now = list(&store, ListQuery { at: expected.revision, ..ListQuery::default() }).await;
+    assert_eq!(now.rows, expected.rows);
 }
 
 /// Keys and values have limits, checked before anything is written.
@@ -628,20 +640,20 @@ pub async fn limits(store: Arc<dyn Store>) {
         assert!(is_key(store.commit(txn).await.unwrap_err()), "{bad:?}");
     }
     let value = |n| Bytes::from(vec![0xff; n]);
-    let put = |n| Op::Put { key: "/a".into(), value: value(n), life: Life::Forever };
+    let put = |n| Op::Put { key: "/a".into(), value: value(n), lifetime: Lifetime::Forever };
     let txn = Txn { compares: vec![], ops: vec![put(VALUE_BYTES_MAX + 1)] };
-    let refused = store.commit(txn).await.unwrap_err();
+    let error = store.commit(txn).await.unwrap_err();
     assert!(
-        matches!(refused, Error::TooLarge { bytes, max: VALUE_BYTES_MAX, .. } if bytes > VALUE_BYTES_MAX)
+        matches!(error, Error::TooLarge { bytes, max: VALUE_BYTES_MAX, .. } if bytes > VALUE_BYTES_MAX)
     );
     assert_eq!(head(&store).await, before);
     let ops = vec![put(VALUE_BYTES_MAX), set(&longest, "x")];
     store.commit(Txn { compares: vec![], ops }).await.expect("commit");
-    let stored = get(&store, "/a").await.expect("it is there");
+    let stored = get(&store, "/a").await.expect("the key exists");
     assert_eq!(stored.value, value(VALUE_BYTES_MAX));
 }
 
-/// A closed store refuses everything, and so do its watchers.
+/// A closed store rejects all calls, and so do its watchers.
 pub async fn closing(store: Arc<dyn Store>) {
     let from = put(&store, "/a", "1").await.next();
     let mut watcher = watch(&store, "", from).await;
@@ -651,8 +663,10 @@ pub async fn closing(store: Arc<dyn Store>) {
     assert!(is_closed(store.get("/a", Revision::ZERO).await.unwrap_err()));
     let txn = Txn { compares: vec![], ops: vec![set("/a", "2")] };
     assert!(is_closed(store.commit(txn).await.unwrap_err()));
-    assert!(is_closed(store.watch("", from).await.err().expect("it is closed")));
-    let ended = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("the watch ends");
+    assert!(is_closed(store.watch("", from).await.err().expect("the store is closed")));
+    let ended = tokio::time::timeout(TIMEOUT, watcher.next())
+        .await
+        .expect("the watcher should return in time");
     assert!(is_closed(ended.unwrap_err()));
     store.close().await;
 }

@@ -1,26 +1,27 @@
-//! What a key, a prefix and a transaction may be: the checks every backend makes first.
+//! Validation of keys, prefixes and transactions, and other helpers shared by all backends.
 
 use crate::{
-    Compare, Error, KEY_BYTES_MAX, Key, LeaseId, Life, Op, TXN_BYTES_MAX, TXN_OPS_MAX, Txn,
+    Compare, Error, KEY_BYTES_MAX, Key, LeaseId, Lifetime, Op, TXN_BYTES_MAX, TXN_OPS_MAX, Txn,
     VALUE_BYTES_MAX,
 };
 
-/// A key is not empty, holds no NUL and has at most [`KEY_BYTES_MAX`] bytes.
+/// Checks that a key is not empty, contains no NUL and has at most [`KEY_BYTES_MAX`] bytes.
 pub fn check_key(key: &str) -> Result<(), Error> {
     let good = !key.is_empty() && key.len() <= KEY_BYTES_MAX && !key.as_bytes().contains(&0);
     if good { Ok(()) } else { Err(Error::Key(shortened(key))) }
 }
 
-/// A prefix is a key or empty.
+/// Checks that a prefix is empty or a valid key.
 pub fn check_prefix(prefix: &str) -> Result<(), Error> {
     if prefix.is_empty() { Ok(()) } else { check_key(prefix) }
 }
 
-/// The first string after all that begin with `prefix`, in byte order; `None` when there is none.
+/// Returns the smallest string that sorts after all strings starting with `prefix`, if there is
+/// one.
 pub fn prefix_end(prefix: &str) -> Option<String> {
     let mut end = prefix.to_owned();
     while let Some(last) = end.pop() {
-        // Surrogates are not characters, and UTF-8 sorts as its code points do.
+        // UTF-8 sorts in code point order. Skip the surrogates, which are not valid characters.
         let next = if last == '\u{d7ff}' { 0xe000 } else { u32::from(last) + 1 };
         if let Some(next) = char::from_u32(next) {
             end.push(next);
@@ -31,7 +32,7 @@ pub fn prefix_end(prefix: &str) -> Option<String> {
 }
 
 impl Op {
-    /// The one key that is written; `None` for what happens to a lease.
+    /// Returns the written key, or `None` for a lease operation.
     pub fn key(&self) -> Option<&Key> {
         match self {
             Self::Put { key, .. } | Self::Delete { key } => Some(key),
@@ -39,7 +40,7 @@ impl Op {
         }
     }
 
-    /// Bytes of key and value.
+    /// Returns the combined size of the key and the value.
     pub fn size_bytes(&self) -> usize {
         match self {
             Self::Put { key, value, .. } => key.len() + value.len(),
@@ -48,10 +49,10 @@ impl Op {
         }
     }
 
-    /// The lease that must be there for this to be done.
-    pub fn needs_lease(&self) -> Option<LeaseId> {
+    /// Returns the lease that must exist for this operation to succeed.
+    pub fn required_lease(&self) -> Option<LeaseId> {
         match self {
-            Self::Put { life: Life::Lease(id), .. } => Some(*id),
+            Self::Put { lifetime: Lifetime::Lease(id), .. } => Some(*id),
             Self::Put { .. } | Self::Delete { .. } | Self::Grant { .. } | Self::Revoke { .. } => {
                 None
             }
@@ -60,7 +61,7 @@ impl Op {
 }
 
 impl Compare {
-    /// The one key that is compared; `None` for a range or a lease.
+    /// Returns the compared key, or `None` for a range or a lease.
     pub fn key(&self) -> Option<&Key> {
         match self {
             Self::Absent(key) | Self::At(key, _) => Some(key),
@@ -70,7 +71,7 @@ impl Compare {
 }
 
 impl Txn {
-    /// Every key and value is within its limits, and so is the whole.
+    /// Checks every key and value, and the transaction as a whole, against the limits.
     pub fn check(&self) -> Result<(), Error> {
         let compared = self.compares.iter().filter_map(Compare::key);
         for key in compared.chain(self.ops.iter().filter_map(Op::key)) {
@@ -86,21 +87,22 @@ impl Txn {
         }
         let n_parts = self.compares.len() + self.ops.len();
         if n_parts > TXN_OPS_MAX || self.size_bytes() > TXN_BYTES_MAX {
-            let what = format!(
-                "a transaction has at most {TXN_OPS_MAX} compares and writes and {TXN_BYTES_MAX} bytes"
+            let reason = format!(
+                "a transaction can have at most {TXN_OPS_MAX} compares and writes and \
+                 {TXN_BYTES_MAX} bytes"
             );
-            return Err(Error::Unavailable { what, source: None });
+            return Err(Error::Unavailable { reason, source: None });
         }
         Ok(())
     }
 
-    /// Bytes of all keys and values that are written.
+    /// Returns the total size of the written keys and values.
     pub fn size_bytes(&self) -> usize {
         self.ops.iter().map(Op::size_bytes).sum()
     }
 }
 
-/// A refused key as an error may show it.
+/// Truncates an invalid key for an error message.
 fn shortened(key: &str) -> String {
     const SHOWN_CHARS_MAX: usize = 80;
     key.chars().take(SHOWN_CHARS_MAX).collect()
@@ -111,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prefixes_end_where_the_next_begins() {
+    fn computes_prefix_ends() {
         let cases = [
             ("/a/", Some("/a0")),
             ("/a", Some("/b")),

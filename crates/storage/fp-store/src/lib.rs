@@ -1,10 +1,14 @@
-//! The byte MVCC contract every backend meets, an in-memory store, a cache over any store, and the
-//! conformance suite.
+//! The [`Store`] trait, a multi-version key-value store of bytes that every backend implements.
+//! This crate also has an in-memory store, a read cache for any store, and the conformance suite.
 //!
-//! Invariants: one revision order, commit order, never reused; an acknowledged write is durable;
-//! a watch is ordered, unique, complete and resumable down to the compact revision; an unknown
-//! outcome is [`Error::Unknown`], never a conflict.
-//! Deliberately absent: objects, JSON, gRPC, SQL, what a key means.
+//! Invariants:
+//! - Revisions follow commit order and are never reused.
+//! - An acknowledged write is durable.
+//! - A watch delivers every event exactly once and in order. It can resume from any revision above
+//!   the compact revision.
+//! - A write with an unknown outcome fails with [`Error::Unknown`], never with a conflict.
+//!
+//! Out of scope: objects, JSON, gRPC, SQL and the meaning of keys.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -25,30 +29,30 @@ mod keys;
 pub mod memory;
 mod store;
 
-/// Keys are UTF-8 without NUL; a prefix is a key's beginning.
+/// A storage key: UTF-8 without NUL.
 pub type Key = Arc<str>;
 
-/// Any number; who makes a lease chooses it.
+/// An arbitrary number, chosen by the creator of the lease.
 pub type LeaseId = i64;
 
 /// How long a key lives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Life {
+pub enum Lifetime {
     #[default]
     Forever,
-    /// So many seconds after its write.
+    /// The key expires this many seconds after it is written.
     Secs(NonZeroU32),
-    /// As long as the lease does, with all the other keys under it.
+    /// The key is deleted when the lease ends, together with the lease's other keys.
     Lease(LeaseId),
 }
 
-impl Life {
-    /// Zero is for ever.
+impl Lifetime {
+    /// Converts a TTL in seconds. Zero means forever.
     pub fn secs(n: u32) -> Self {
         NonZeroU32::new(n).map_or(Self::Forever, Self::Secs)
     }
 
-    /// The time of its own in seconds; zero is none.
+    /// Returns the key's own TTL in seconds, or zero if it has none.
     pub fn ttl_secs(self) -> u32 {
         match self {
             Self::Secs(n) => n.get(),
@@ -57,12 +61,12 @@ impl Life {
     }
 }
 
-/// What keys may live under: it lives for its TTL from the last [`Op::Grant`] on.
+/// A lease that keys can be attached to. It expires `ttl_secs` after the last [`Op::Grant`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lease {
     pub ttl_secs: u32,
-    /// What is left of it.
-    pub left: Duration,
+    /// The time until the lease expires.
+    pub remaining: Duration,
 }
 
 /// One live key at some revision.
@@ -72,20 +76,20 @@ pub struct Row {
     pub value: Bytes,
     /// The revision of the last write.
     pub revision: Revision,
-    /// The revision of the create.
+    /// The revision at which the key was created.
     pub created: Revision,
-    pub life: Life,
+    pub lifetime: Lifetime,
 }
 
-/// What happened to a key, at `row.revision`.
+/// A change to a key at `row.revision`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     pub kind: EventKind,
-    /// For a delete: the key, the revision of the delete, and the last value.
+    /// The new row. For a delete, it has the revision of the delete and the key's last value.
     pub row: Row,
-    /// The value before; `None` for a create. For a delete it equals `row.value`.
+    /// The previous value, or `None` for a create. For a delete it equals `row.value`.
     pub previous: Option<Bytes>,
-    /// The revision of the write before; zero for a create.
+    /// The revision of the previous write, or zero for a create.
     pub previous_revision: Revision,
 }
 
@@ -102,52 +106,56 @@ pub enum Compare {
     Absent(Key),
     /// The key exists and its last write has this revision.
     At(Key, Revision),
-    /// No key from `from` on and before `end` (`None`: to the last) was written after `since`; does
-    /// not hold either when `since` is compacted. So a transaction that read a range is
-    /// serializable, for which the same rows at the same revisions are enough: a store may let it
-    /// hold when the range is again exactly as it was at `since`, that is when what was written
-    /// since was created and is deleted again (etcd compares only keys that live).
+    /// No key in `[from, end)` was written after `since`. An `end` of `None` is unbounded. Fails if
+    /// `since` is compacted.
+    ///
+    /// This makes a transaction that read a range serializable. That only requires the same rows at
+    /// the same revisions, so a store may ignore keys that were both created and deleted after
+    /// `since`. etcd does, because it only compares live keys.
     Unchanged {
         from: Box<str>,
         end: Option<Box<str>>,
         since: Revision,
     },
-    Lease(LeaseId, LeaseIs),
+    Lease(LeaseId, LeaseState),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaseIs {
-    There,
-    /// It was never granted, is revoked, or is over.
+pub enum LeaseState {
+    Present,
+    /// The lease was never granted, was revoked, or has expired.
     Absent,
 }
 
-/// A write of a transaction.
+/// A write in a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Op {
-    /// Under a lease that is not there the transaction fails, as if that had been compared.
+    /// Creates or updates a key. If its lease does not exist, the transaction fails as it would for
+    /// a failed compare.
     Put {
         key: Key,
         value: Bytes,
-        life: Life,
+        lifetime: Lifetime,
     },
     Delete {
         key: Key,
     },
-    /// Makes the lease, or begins its time anew. Takes no revision.
+    /// Creates or renews the lease. Does not consume a revision.
     Grant {
         lease: LeaseId,
         ttl_secs: NonZeroU32,
     },
-    /// Ends the lease and deletes the keys under it.
+    /// Removes the lease and deletes its keys.
     Revoke {
         lease: LeaseId,
     },
 }
 
-/// All compares hold, then all writes are made, at consecutive revisions or all at one (see
-/// [`Limits`]), in one commit that is never seen in part. A guard is a compare on a key that is not
-/// written. A `Delete` of an absent key takes no revision, nor does a `Revoke` of an absent lease.
+/// A transaction. If all compares hold, all writes are applied in one atomic commit. They get
+/// consecutive revisions or share one (see [`Limits`]).
+///
+/// A guard is a compare on a key that the transaction does not write. Deleting a missing key or
+/// revoking a missing lease does not consume a revision.
 #[derive(Clone, Debug, Default)]
 pub struct Txn {
     pub compares: Vec<Compare>,
@@ -158,22 +166,23 @@ pub struct Txn {
 pub enum Outcome {
     /// One revision per write that changed something, in order.
     Committed(Vec<Revision>),
-    /// Nothing was written; for every compare the key's row as it was in that moment
-    /// (`None` for a range or a lease).
+    /// Nothing was written. Holds the row of each compared key at the time of the failure, with
+    /// `None` for missing keys, ranges and leases.
     Failed(Vec<Option<Row>>),
 }
 
-/// A list at one revision.
+/// One page of a list.
 #[derive(Clone, Debug)]
 pub struct Page {
     pub rows: Vec<Row>,
-    /// The revision the rows are a snapshot of.
+    /// The revision at which the rows were read.
     pub revision: Revision,
-    /// More keys follow the last one.
+    /// Whether more keys follow the last row.
     pub more: bool,
 }
 
-/// What to list. `start_after` is a key, exclusive; `limit` 0 is no limit; `at` zero is the newest.
+/// The parameters of a list. `start_after` is an exclusive lower bound. A `limit` of 0 means no
+/// limit, and an `at` of zero means the newest revision.
 #[derive(Clone, Debug, Default)]
 pub struct ListQuery<'a> {
     pub prefix: &'a str,
@@ -184,73 +193,73 @@ pub struct ListQuery<'a> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("revision {asked} is compacted, oldest is {oldest}")]
-    Compacted { asked: Revision, oldest: Revision },
-    #[error("revision {asked} is in the future, newest is {newest}")]
-    Future { asked: Revision, newest: Revision },
-    #[error("value of {key} has {bytes} bytes, most is {max}")]
+    #[error("revision {requested} is compacted, oldest is {oldest}")]
+    Compacted { requested: Revision, oldest: Revision },
+    #[error("revision {requested} is in the future, newest is {newest}")]
+    Future { requested: Revision, newest: Revision },
+    #[error("value of {key} has {bytes} bytes, but the limit is {max}")]
     TooLarge { key: Key, bytes: usize, max: usize },
-    #[error("{0:?} is not a key")]
+    #[error("{0:?} is not a valid key")]
     Key(String),
     /// The write may or may not have happened.
     #[error("outcome of the write is unknown")]
     Unknown(#[source] Option<Box<dyn std::error::Error + Send + Sync>>),
-    /// Surely not written: no space, read-only, closed, ...
-    #[error("store is unavailable: {what}")]
+    /// Nothing was written, for example because the store is full, read-only or closed.
+    #[error("store is unavailable: {reason}")]
     Unavailable {
-        what: String,
+        reason: String,
         #[source]
         source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
 }
 
 impl Error {
-    /// What a store that was closed answers.
+    /// Returns the error for calls to a closed store.
     pub fn closed() -> Self {
-        Self::Unavailable { what: "it is closed".into(), source: None }
+        Self::Unavailable { reason: "it is closed".into(), source: None }
     }
 }
 
-/// The longest value, in bytes: etcd's default request limit, so that a store can be migrated to
-/// one.
+/// The maximum size of a value. It equals etcd's default request limit, so that any store can be
+/// migrated to etcd.
 pub const VALUE_BYTES_MAX: usize = 1_572_864;
-/// The longest key, in bytes.
+/// The maximum size of a key.
 pub const KEY_BYTES_MAX: usize = 2048;
-/// The most compares and writes of one transaction.
+/// The maximum number of compares and writes in a transaction.
 pub const TXN_OPS_MAX: usize = 4096;
-/// The most bytes, keys and values, that one transaction writes.
+/// The maximum total size of the keys and values that a transaction writes.
 pub const TXN_BYTES_MAX: usize = 32 << 20;
 
-/// What a backend sets narrower than the contract.
+/// A backend's restrictions on the general [`Store`] contract.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The most compares, and the most writes, of one transaction.
+    /// The maximum number of compares in a transaction, and separately of writes.
     pub txn_ops_max: usize,
-    /// All writes of a transaction have one revision: whoever has seen some of them cannot resume a
-    /// watch between them. Else revisions are consecutive.
+    /// Whether all writes of a transaction share one revision, in which case a watch cannot resume
+    /// between them. Otherwise they get consecutive revisions.
     pub txn_takes_one_revision: bool,
-    /// Each write of a transaction has its own key. It is of keys or of leases, and several leases
-    /// are granted or ended one after the other. Else a later write sees an earlier one.
+    /// If `true`, a transaction cannot write a key twice or mix keys and leases, and operations on
+    /// several leases are not atomic. If `false`, later writes in a transaction see earlier ones.
     pub txn_keys_are_distinct: bool,
 }
 
-/// Batches of events in revision order, which several events can share. A batch never splits a
-/// transaction.
+/// Delivers batches of events in revision order. Several events can share a revision. A batch never
+/// splits a transaction.
 #[async_trait]
 pub trait Watcher: Send {
-    /// The next batch and the revision up to which everything has been delivered (at least the
-    /// last event's). An empty batch is progress only.
+    /// Waits for the next batch. All events up to its `progress` have been delivered, and
+    /// `progress` is at least the revision of its last event. An empty batch only reports progress.
     async fn next(&mut self) -> Result<Batch, Error>;
 }
 
-/// A row of [`Store::read_all`], with its place in the order of the keys.
+/// A row from [`Store::read_all`], with its index in key order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Placed {
-    pub place: usize,
+pub struct IndexedRow {
+    pub index: usize,
     pub row: Row,
 }
 
-/// A watcher's batch ends with the transaction in which it exceeds this size.
+/// A batch ends after the transaction that takes it over this size.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,8 @@
-//! The in-memory store, for tests: the whole contract, nothing kept.
+//! An in-memory store for tests. It implements the full contract but persists nothing.
 //!
-//! Invariant: `log` holds every event above the compact revision, in order. Expiry is looked at by
-//! whoever calls, so there is no task: what nobody asks about does not happen.
+//! There is no background task. Keys and leases expire lazily, on the next call.
+//!
+//! Invariant: `log` contains every event above the compact revision, in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
@@ -18,30 +19,30 @@ use tokio::time::Instant;
 
 use crate::store::Store;
 use crate::{
-    Batch, Compare, Error, Event, EventKind, Key, Lease, LeaseId, LeaseIs, Life, ListQuery, Op,
-    Outcome, Page, Row, Txn, Watcher, check_key, check_prefix,
+    Batch, Compare, Error, Event, EventKind, Key, Lease, LeaseId, LeaseState, Lifetime, ListQuery,
+    Op, Outcome, Page, Row, Txn, Watcher, check_key, check_prefix,
 };
 
-/// A store in memory. Clones of the `Arc` that `new` returns share it.
+/// An in-memory store.
 pub struct MemoryStore {
     shared: Arc<Shared>,
 }
 
 struct Shared {
     state: Mutex<State>,
-    /// The newest revision; closed with the store.
+    /// Wakes watchers when the head changes or the store closes.
     head: watch::Sender<Revision>,
 }
 
 #[derive(Default)]
 struct State {
-    /// All versions of a key that are not compacted, oldest first; `None` is a delete.
+    /// The uncompacted versions of each key, oldest first. `None` is a delete.
     versions: BTreeMap<Key, Vec<(Revision, Option<Row>)>>,
     log: Vec<Event>,
     head: Revision,
     compacted: Revision,
     expiries: BTreeSet<(Instant, Key, Revision)>,
-    /// With each lease its TTL and when it is over.
+    /// The TTL and deadline of each lease.
     leases: BTreeMap<LeaseId, (NonZeroU32, Instant)>,
     closed: bool,
 }
@@ -50,7 +51,7 @@ struct MemoryWatcher {
     shared: Arc<Shared>,
     head: watch::Receiver<Revision>,
     prefix: String,
-    /// Everything up to here has been delivered.
+    /// All events up to this revision have been delivered.
     cursor: Revision,
 }
 
@@ -59,8 +60,8 @@ impl MemoryStore {
         Self::starting_at(Revision::ZERO)
     }
 
-    /// An empty store whose newest revision is `head`: etcd's is 1, and its clients take 0 for an
-    /// error.
+    /// Creates an empty store at revision `head`. An empty etcd is at revision 1, and its clients
+    /// treat 0 as an error.
     pub fn starting_at(head: Revision) -> Arc<Self> {
         let state = Mutex::new(State { head, ..State::default() });
         let (head, _) = watch::channel(head);
@@ -69,8 +70,8 @@ impl MemoryStore {
 }
 
 impl Shared {
-    /// Runs `f` on the state after what is due has expired; refuses when closed.
-    fn with<T>(&self, f: impl FnOnce(&mut State) -> Result<T, Error>) -> Result<T, Error> {
+    /// Removes expired keys and leases, then runs `f` on the state. Fails if the store is closed.
+    fn with_state<T>(&self, f: impl FnOnce(&mut State) -> Result<T, Error>) -> Result<T, Error> {
         let mut state = self.state.lock();
         if state.closed {
             return Err(Error::closed());
@@ -86,28 +87,28 @@ impl Shared {
 
 impl State {
     fn row(&self, key: &str, at: Revision) -> Option<&Row> {
-        newest(self.versions.get(key)?, at)
+        visible_at(self.versions.get(key)?, at)
     }
 
-    /// The revision to read at: `at`, or the newest when it is zero.
-    fn readable(&self, at: Revision) -> Result<Revision, Error> {
+    /// Checks that `at` is readable, resolving zero to the head.
+    fn resolve_revision(&self, at: Revision) -> Result<Revision, Error> {
         if at == Revision::ZERO {
             Ok(self.head)
         } else if at > self.head {
-            Err(Error::Future { asked: at, newest: self.head })
+            Err(Error::Future { requested: at, newest: self.head })
         } else if at < self.compacted {
-            Err(Error::Compacted { asked: at, oldest: self.compacted })
+            Err(Error::Compacted { requested: at, oldest: self.compacted })
         } else {
             Ok(at)
         }
     }
 
-    /// The live rows that begin with `prefix` at `at`, in key order.
+    /// Returns the rows that are live at `at` and start with `prefix`, in key order.
     fn live<'a>(&'a self, prefix: &'a str, at: Revision) -> impl Iterator<Item = &'a Row> {
         self.versions
             .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
             .take_while(move |(key, _)| key.starts_with(prefix))
-            .filter_map(move |(_, versions)| newest(versions, at))
+            .filter_map(move |(_, versions)| visible_at(versions, at))
     }
 
     fn commit(&mut self, txn: &Txn, now: Instant) -> Outcome {
@@ -123,9 +124,12 @@ impl State {
                 };
                 *since >= self.compacted && !self.log[start..].iter().any(within)
             }
-            Compare::Lease(id, is) => self.leases.contains_key(id) == (*is == LeaseIs::There),
+            Compare::Lease(id, expected) => {
+                self.leases.contains_key(id) == (*expected == LeaseState::Present)
+            }
         };
-        let has_lease = |op: &Op| op.needs_lease().is_none_or(|id| self.leases.contains_key(&id));
+        let has_lease =
+            |op: &Op| op.required_lease().is_none_or(|id| self.leases.contains_key(&id));
         if !txn.compares.iter().all(holds) || !txn.ops.iter().all(has_lease) {
             let rows = txn.compares.iter().map(|c| self.row(c.key()?, newest).cloned());
             return Outcome::Failed(rows.collect());
@@ -137,29 +141,31 @@ impl State {
 
     fn write(&mut self, op: &Op, now: Instant, revisions: &mut Vec<Revision>) {
         match op {
-            Op::Put { key, value, life } => revisions.push(self.put(key, value, *life, now)),
+            Op::Put { key, value, lifetime: life } => {
+                revisions.push(self.put(key, value, *life, now))
+            }
             Op::Delete { key } => revisions.extend(self.delete(key)),
             Op::Grant { lease, ttl_secs } => {
                 let end = now + Duration::from_secs(ttl_secs.get().into());
                 self.leases.insert(*lease, (*ttl_secs, end));
             }
             Op::Revoke { lease } => {
-                let keys = self.keys_under(*lease);
+                let keys = self.lease_keys(*lease);
                 revisions.extend(keys.iter().filter_map(|key| self.delete(key)));
                 self.leases.remove(lease);
             }
         }
     }
 
-    fn put(&mut self, key: &Key, value: &Bytes, life: Life, now: Instant) -> Revision {
+    fn put(&mut self, key: &Key, value: &Bytes, lifetime: Lifetime, now: Instant) -> Revision {
         let revision = self.head.next();
         let before = self.row(key, self.head).cloned();
-        if let Life::Secs(n) = life {
+        if let Lifetime::Secs(n) = lifetime {
             let at = now + Duration::from_secs(n.get().into());
             self.expiries.insert((at, key.clone(), revision));
         }
         let created = before.as_ref().map_or(revision, |row| row.created);
-        let row = Row { key: key.clone(), value: value.clone(), revision, created, life };
+        let row = Row { key: key.clone(), value: value.clone(), revision, created, lifetime };
         let kind = if before.is_some() { EventKind::Updated } else { EventKind::Created };
         let previous_revision = before.as_ref().map_or(Revision::ZERO, |row| row.revision);
         let previous = before.map(|row| row.value);
@@ -169,7 +175,7 @@ impl State {
     fn delete(&mut self, key: &Key) -> Option<Revision> {
         let before = self.row(key, self.head)?.clone();
         let (previous, previous_revision) = (Some(before.value.clone()), before.revision);
-        let row = Row { revision: self.head.next(), life: Life::Forever, ..before };
+        let row = Row { revision: self.head.next(), lifetime: Lifetime::Forever, ..before };
         Some(self.append(Event { kind: EventKind::Deleted, row, previous, previous_revision }))
     }
 
@@ -183,13 +189,13 @@ impl State {
         revision
     }
 
-    fn keys_under(&self, lease: LeaseId) -> Vec<Key> {
-        let rows = self.live("", self.head).filter(|row| row.life == Life::Lease(lease));
+    fn lease_keys(&self, lease: LeaseId) -> Vec<Key> {
+        let rows = self.live("", self.head).filter(|row| row.lifetime == Lifetime::Lease(lease));
         rows.map(|row| row.key.clone()).collect()
     }
 
-    /// When the next key or lease is over.
-    fn next_end(&self) -> Option<Instant> {
+    /// Returns when the next key or lease expires.
+    fn next_expiry(&self) -> Option<Instant> {
         let key = self.expiries.first().map(|(at, ..)| *at);
         let lease = self.leases.values().map(|(_, end)| *end).min();
         key.into_iter().chain(lease).min()
@@ -197,24 +203,25 @@ impl State {
 
     fn expire(&mut self, now: Instant) {
         while self.expiries.first().is_some_and(|(at, ..)| *at <= now) {
-            let (_, key, revision) = self.expiries.pop_first().expect("just seen");
+            let (_, key, revision) =
+                self.expiries.pop_first().expect("the first entry was just checked");
             let compares = vec![Compare::At(key.clone(), revision)];
             self.commit(&Txn { compares, ops: vec![Op::Delete { key }] }, now);
         }
-        let over = self.leases.iter().filter(|(_, (_, end))| *end <= now);
-        for lease in over.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let expired = self.leases.iter().filter(|(_, (_, end))| *end <= now);
+        for lease in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.write(&Op::Revoke { lease }, now, &mut Vec::new());
         }
     }
 
     fn compact(&mut self, at: Revision) -> Result<Revision, Error> {
         if at > self.head {
-            return Err(Error::Future { asked: at, newest: self.head });
+            return Err(Error::Future { requested: at, newest: self.head });
         }
         if at > self.compacted {
             self.compacted = at;
             self.versions.retain(|_, versions| {
-                // The newest version at `at` is still what a read at `at` sees.
+                // Keep the version that is visible at `at`, unless it is a delete.
                 let below = versions.partition_point(|(revision, _)| *revision <= at);
                 let keep_from = match below.checked_sub(1) {
                     Some(last) if versions[last].1.is_none() => below,
@@ -229,37 +236,40 @@ impl State {
         Ok(self.compacted)
     }
 
-    fn watchable(&self, cursor: Revision) -> Result<(), Error> {
+    fn check_watchable(&self, cursor: Revision) -> Result<(), Error> {
         if cursor < self.compacted {
-            return Err(Error::Compacted { asked: cursor.next(), oldest: self.compacted.next() });
+            return Err(Error::Compacted {
+                requested: cursor.next(),
+                oldest: self.compacted.next(),
+            });
         }
         Ok(())
     }
 
-    /// The events after `cursor`.
-    fn after(&self, prefix: &str, cursor: Revision) -> Result<Batch, Error> {
-        self.watchable(cursor)?;
+    /// Returns the events after `cursor` for keys that start with `prefix`.
+    fn events_after(&self, prefix: &str, cursor: Revision) -> Result<Batch, Error> {
+        self.check_watchable(cursor)?;
         let start = self.log.partition_point(|event| event.row.revision <= cursor);
-        let wanted = self.log[start..].iter().filter(|event| event.row.key.starts_with(prefix));
-        Ok(Batch { events: wanted.cloned().collect(), progress: self.head })
+        let matching = self.log[start..].iter().filter(|event| event.row.key.starts_with(prefix));
+        Ok(Batch { events: matching.cloned().collect(), progress: self.head })
     }
 }
 
 #[async_trait]
 impl Store for MemoryStore {
     async fn head(&self) -> Result<Revision, Error> {
-        self.shared.with(|state| Ok(state.head))
+        self.shared.with_state(|state| Ok(state.head))
     }
 
     async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error> {
         check_key(key)?;
-        self.shared.with(|state| Ok(state.row(key, state.readable(at)?).cloned()))
+        self.shared.with_state(|state| Ok(state.row(key, state.resolve_revision(at)?).cloned()))
     }
 
     async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error> {
         check_prefix(query.prefix)?;
-        self.shared.with(|state| {
-            let revision = state.readable(query.at)?;
+        self.shared.with_state(|state| {
+            let revision = state.resolve_revision(query.at)?;
             let limit = if query.limit == 0 { usize::MAX } else { query.limit };
             let mut rest = state
                 .live(query.prefix, revision)
@@ -271,37 +281,38 @@ impl Store for MemoryStore {
 
     async fn count(&self, prefix: &str, at: Revision) -> Result<u64, Error> {
         check_prefix(prefix)?;
-        self.shared.with(|state| Ok(state.live(prefix, state.readable(at)?).count() as u64))
+        self.shared
+            .with_state(|state| Ok(state.live(prefix, state.resolve_revision(at)?).count() as u64))
     }
 
     async fn commit(&self, txn: Txn) -> Result<Outcome, Error> {
         txn.check()?;
-        self.shared.with(|state| Ok(state.commit(&txn, Instant::now())))
+        self.shared.with_state(|state| Ok(state.commit(&txn, Instant::now())))
     }
 
     async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
-        self.shared.with(|state| {
+        self.shared.with_state(|state| {
             let lease = |(ttl_secs, end): &(NonZeroU32, Instant)| Lease {
                 ttl_secs: ttl_secs.get(),
-                left: end.saturating_duration_since(Instant::now()),
+                remaining: end.saturating_duration_since(Instant::now()),
             };
             Ok(state.leases.get(&id).map(lease))
         })
     }
 
     async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error> {
-        self.shared.with(|state| Ok(state.keys_under(id)))
+        self.shared.with_state(|state| Ok(state.lease_keys(id)))
     }
 
     async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
-        self.shared.with(|state| Ok(state.leases.keys().copied().collect()))
+        self.shared.with_state(|state| Ok(state.leases.keys().copied().collect()))
     }
 
     async fn watch(&self, prefix: &str, from: Revision) -> Result<Box<dyn Watcher>, Error> {
         check_prefix(prefix)?;
-        self.shared.with(|state| {
+        self.shared.with_state(|state| {
             let cursor = Revision(from.0 - 1).max(Revision::ZERO);
-            state.watchable(cursor)?;
+            state.check_watchable(cursor)?;
             Ok(Box::new(MemoryWatcher {
                 shared: self.shared.clone(),
                 head: self.shared.head.subscribe(),
@@ -312,11 +323,11 @@ impl Store for MemoryStore {
     }
 
     async fn compact(&self, at: Revision) -> Result<Revision, Error> {
-        self.shared.with(|state| state.compact(at))
+        self.shared.with_state(|state| state.compact(at))
     }
 
     async fn compacted(&self) -> Result<Revision, Error> {
-        self.shared.with(|state| Ok(state.compacted))
+        self.shared.with_state(|state| Ok(state.compacted))
     }
 
     async fn close(&self) {
@@ -330,17 +341,17 @@ impl Watcher for MemoryWatcher {
     async fn next(&mut self) -> Result<Batch, Error> {
         loop {
             self.head.borrow_and_update();
-            let (batch, due) = self.shared.with(|state| {
-                let batch = state.after(&self.prefix, self.cursor)?;
-                Ok((batch, state.next_end()))
+            let (batch, due) = self.shared.with_state(|state| {
+                let batch = state.events_after(&self.prefix, self.cursor)?;
+                Ok((batch, state.next_expiry()))
             })?;
             if batch.progress > self.cursor {
                 self.cursor = batch.progress;
                 return Ok(batch);
             }
             let changed = self.head.changed();
-            // An error of `changed` means that the store is gone, and so is a timeout only a
-            // reason to look again: both are seen at the top of the loop.
+            // The result does not matter. The next iteration detects both a closed store and due
+            // expiries.
             match due {
                 Some(due) => drop(tokio::time::timeout_at(due, changed).await),
                 None => drop(changed.await),
@@ -349,7 +360,7 @@ impl Watcher for MemoryWatcher {
     }
 }
 
-fn newest(versions: &[(Revision, Option<Row>)], at: Revision) -> Option<&Row> {
+fn visible_at(versions: &[(Revision, Option<Row>)], at: Revision) -> Option<&Row> {
     let below = versions.partition_point(|(revision, _)| *revision <= at);
     versions[..below].last()?.1.as_ref()
 }

@@ -6,8 +6,8 @@ use tokio::sync::mpsc::Sender;
 
 use crate::keys::check_key;
 use crate::{
-    Error, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Placed, Row, TXN_OPS_MAX, Txn,
-    Watcher,
+    Error, IndexedRow, Key, Lease, LeaseId, Limits, ListQuery, Outcome, Page, Row, TXN_OPS_MAX,
+    Txn, Watcher,
 };
 
 #[async_trait]
@@ -19,58 +19,65 @@ pub trait Store: Send + Sync + 'static {
             txn_keys_are_distinct: false,
         }
     }
-    /// The newest revision, at a moment after the call began.
+    /// Returns the newest revision as of some point after the call started.
     async fn head(&self) -> Result<Revision, Error>;
-    /// One key; `at` zero is the newest.
+    /// Reads a key at revision `at`. Zero means the newest revision.
     async fn get(&self, key: &str, at: Revision) -> Result<Option<Row>, Error>;
     async fn list(&self, query: ListQuery<'_>) -> Result<Page, Error>;
-    /// Sends every live key that begins with `prefix`, and returns the revision at which it read
-    /// them. They come in whatever order is fastest.
-    async fn read_all(&self, prefix: &str, to: Sender<Vec<Placed>>) -> Result<Revision, Error> {
-        read_by_list(self, prefix, to).await
+    /// Sends all live keys that start with `prefix`, in whatever order is fastest. Returns the
+    /// revision at which they were read.
+    async fn read_all(
+        &self,
+        prefix: &str,
+        sender: Sender<Vec<IndexedRow>>,
+    ) -> Result<Revision, Error> {
+        read_by_list(self, prefix, sender).await
     }
-    /// How many live keys begin with `prefix`, at `at` (zero: now).
+    /// Counts the live keys that start with `prefix` at revision `at`. Zero means the newest
+    /// revision.
     async fn count(&self, prefix: &str, at: Revision) -> Result<u64, Error>;
-    /// How many live keys are from `from` on and before `end` (`None`: to the last), at `at` (zero:
-    /// now). Bounds may be any strings. This one reads them all; a backend may know better.
+    /// Like [`Store::count`], but for the range `[from, end)`. The bounds can be any strings, and
+    /// an `end` of `None` is unbounded. The default implementation lists all the rows.
     async fn count_range(&self, from: &str, end: Option<&str>, at: Revision) -> Result<u64, Error> {
         count_by_list(self, from, end, at).await
     }
-    /// Bytes that the store takes on its disk, where that is known.
+    /// Returns the store's size on disk, if known.
     async fn size_bytes(&self) -> Result<Option<u64>, Error> {
         Ok(None)
     }
     async fn commit(&self, txn: Txn) -> Result<Outcome, Error>;
-    /// What would stand in the way of a write, as far as that can be told at little cost and
-    /// without one.
+    /// Checks cheaply, and without writing, for conditions that would make a write fail.
     async fn check_writable(&self) -> Result<(), Error> {
         Ok(())
     }
-    /// A lease that is there.
+    /// Returns a lease, if it exists.
     async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error>;
-    /// The live keys under a lease, in order.
+    /// Returns the live keys attached to a lease, sorted.
     async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error>;
-    /// The leases that are there, in order.
+    /// Returns the ids of all leases, sorted.
     async fn leases(&self) -> Result<Vec<LeaseId>, Error>;
-    /// Events of keys that begin with `prefix`, from revision `from` on, inclusive.
-    /// `Error::Compacted` when `from` is at or below the compact revision, now or, from the
-    /// watcher, once the watcher has fallen behind it. A `from` in the future is waited for.
+    /// Watches the keys that start with `prefix`, from revision `from` inclusive. If `from` is in
+    /// the future, the watcher waits for it.
+    ///
+    /// Fails with `Error::Compacted` if `from` is at or below the compact revision. The watcher
+    /// returns the same error if it later falls behind the compact revision.
     async fn watch(&self, prefix: &str, from: Revision) -> Result<Box<dyn Watcher>, Error>;
-    /// Forgets history below `at`; live keys and the state at `at` stay. Returns the compact
-    /// revision in force, which is later than `at` if it was before; `Future` for one to come.
+    /// Discards history before `at`, keeping the state at `at` and everything later. Returns the
+    /// resulting compact revision, which exceeds `at` if the store was already compacted further.
+    /// Fails with `Error::Future` if `at` is beyond the head.
     async fn compact(&self, at: Revision) -> Result<Revision, Error>;
-    /// The compact revision: reads at or above it and watches above it are served.
+    /// Returns the compact revision. Reads must be at or above it, and watches must start above it.
     async fn compacted(&self) -> Result<Revision, Error>;
-    /// Waits until the store serves no more, because it was closed or because it must be opened
-    /// again, and answers why. A store that recovers by itself never ends.
-    async fn ended(&self) -> String {
+    /// Waits until the store is closed or has failed and must be reopened, then returns the reason.
+    /// Never returns for a store that recovers automatically.
+    async fn stopped(&self) -> String {
         std::future::pending().await
     }
-    /// Flushes and closes; later calls get `Unavailable`.
+    /// Flushes and closes the store. Later calls fail with `Unavailable`.
     async fn close(&self);
 }
 
-/// [`Store::count_range`] by reading pages.
+/// Implements [`Store::count_range`] with a paginated list.
 pub(crate) async fn count_by_list<S: Store + ?Sized>(
     store: &S,
     from: &str,
@@ -78,8 +85,8 @@ pub(crate) async fn count_by_list<S: Store + ?Sized>(
     mut at: Revision,
 ) -> Result<u64, Error> {
     const PAGE_ROWS: usize = 1_000;
-    // The last key below `from` that a page may start after is not known: `from` is looked at
-    // alone.
+    // `start_after` is exclusive and `from` may have no immediate predecessor, so `from` is fetched
+    // separately.
     let mut n = 0;
     let mut after = from.strip_suffix('\0').unwrap_or(from).to_owned();
     if at == Revision::ZERO {
@@ -102,11 +109,11 @@ pub(crate) async fn count_by_list<S: Store + ?Sized>(
     }
 }
 
-/// [`Store::read_all`] by reading pages.
+/// Implements [`Store::read_all`] with a paginated list.
 pub(crate) async fn read_by_list<S: Store + ?Sized>(
     store: &S,
     prefix: &str,
-    to: Sender<Vec<Placed>>,
+    sender: Sender<Vec<IndexedRow>>,
 ) -> Result<Revision, Error> {
     const PAGE_ROWS: usize = 1_000;
     let (mut at, mut n, mut last) = (Revision::ZERO, 0, None::<Key>);
@@ -115,10 +122,10 @@ pub(crate) async fn read_by_list<S: Store + ?Sized>(
         let page = store.list(query).await?;
         at = page.revision;
         last = page.rows.last().filter(|_| page.more).map(|row| row.key.clone());
-        let placed = |(place, row)| Placed { place, row };
-        let rows: Vec<_> = (n..).zip(page.rows).map(placed).collect();
+        let indexed = |(index, row)| IndexedRow { index, row };
+        let rows: Vec<_> = (n..).zip(page.rows).map(indexed).collect();
         n += rows.len();
-        if to.send(rows).await.is_err() || last.is_none() {
+        if sender.send(rows).await.is_err() || last.is_none() {
             return Ok(at);
         }
     }

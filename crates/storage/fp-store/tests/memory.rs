@@ -1,4 +1,4 @@
-//! The in-memory store conforms, and so does the cache over it.
+//! Runs the conformance suite on the in-memory store, with and without a cache.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ async fn memory_store_conforms() {
 
 #[tokio::test]
 async fn cached_store_conforms() {
-    // Enough for all, for what lives only, and for nothing.
+    // Cache limits that fit everything, only the live rows, and nothing.
     for bytes_max in [64 << 20, 64 << 10, 0] {
         conformance::run_all(async || {
             CachedStore::new(MemoryStore::new(), bytes_max) as Arc<dyn Store>

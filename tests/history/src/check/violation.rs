@@ -1,49 +1,49 @@
 //! The properties that a history must have, and their violations.
 
-/// A promise of `fp-store`, and of etcd.
+/// A guarantee of `fp-store` and etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
-    /// Each revision is given to one transaction, and is never given again.
+    /// Each revision belongs to one transaction and is never reused.
     UniqueRevision,
-    /// A write that begins after another was acknowledged has a later revision.
+    /// A write that starts after another was acknowledged has a higher revision.
     RevisionOrder,
-    /// Each call acts at one moment between its begin and its end.
+    /// Each call takes effect at a single point between its start and its return.
     Linearizable,
-    /// A read sees what anybody was told before it began, through whichever server.
+    /// A read sees everything that any client of any server had observed before it started.
     Fresh,
-    /// What was acknowledged is there in the end.
+    /// The final state reflects all acknowledged writes.
     Durable,
-    /// A page or count at a revision is the state at that revision, whole.
+    /// A page or count matches the complete state at its revision.
     Snapshot,
-    /// A transaction is seen whole or not at all.
+    /// A transaction is visible either completely or not at all.
     AtomicTxn,
-    /// What may have happened is not answered as if it had not.
+    /// A write that was reported as failed has not been applied.
     DefiniteOutcome,
-    /// Only what somebody asked for is written.
+    /// Every write was requested by a client.
     Genuine,
-    /// Compaction takes history alone; what it took is refused by name.
+    /// Compaction only removes history, and reads of that history fail with `Compacted`.
     Compaction,
     /// A leased key lives as long as its lease.
     Lease,
-    /// A watch tells events in revision order.
+    /// A watch delivers events in revision order.
     Ordered,
-    /// ... each once.
+    /// A watch delivers each event once.
     Unique,
-    /// ... those of one transaction together.
+    /// A watch delivers the events of a transaction in one batch.
     Atomic,
-    /// ... without a hole.
+    /// A watch skips no events.
     Reliable,
-    /// ... from the revision that was asked for.
+    /// A watch starts at the requested revision.
     Resumable,
-    /// ... and its progress is never ahead of its events.
+    /// A watch's progress is never ahead of its events.
     Bookmarkable,
-    /// ... and only those of its prefix.
+    /// A watch only delivers keys with its prefix.
     Filtered,
-    /// ... with the value before.
+    /// An event has the correct previous value.
     PreviousValue,
-    /// ... and says truly what is a create.
+    /// An event is marked as a create exactly if it is one.
     IsCreate,
-    /// ... and the row as it was written.
+    /// An event contains the row as it was written.
     TrueEvent,
 }
 
@@ -53,12 +53,12 @@ pub struct Violation {
     pub text: String,
 }
 
-/// One cause often shows in many places.
+/// Limits the report, because one bug often causes many violations.
 const VIOLATIONS_MAX: usize = 200;
 
-pub(super) struct Found(pub Vec<Violation>);
+pub(super) struct Violations(pub Vec<Violation>);
 
-impl Found {
+impl Violations {
     pub(super) fn add(&mut self, property: Property, text: String) {
         if self.0.len() < VIOLATIONS_MAX {
             self.0.push(Violation { property, text });

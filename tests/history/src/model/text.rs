@@ -1,79 +1,84 @@
-//! Histories as text, one line for each thing that happened: the recorder writes these lines as
-//! they come, so that what a killed process has told is kept.
+//! The text format of a history, with one line per entry. The recorder writes each line
+//! immediately, so the entries of a killed process are not lost.
 //!
 //! ```text
 //! 100 call 1 txn put /a v1, del /b if absent /a, at /b 7, unchanged /k/ /k0 5
-//! 250 back 1 committed 8 9
-//! 300 call 2 list /k/ after /k/3 limit 2 at 7      (`final` in the place of `call`: when all is quiet)
+//! 250 back 1 committed 8 9                     (the response to call 1)
+//! 300 call 2 list /k/ after /k/3 limit 2 at 7  (`final` replaces `call` in final reads)
 //! 310 back 2 page 9 more /a=v1@8+8
-//! 400 watch 1 - from 2                             (`-`: the empty prefix)
-//! 410 told 1 9 +/a=v1@8+8 -/b=v0@9+3<v0@7          (progress, then events)
-//! 420 end 1 left
-//! 500 away
-//! 900 ready
-//! 900 renewed
+//! 400 watch 1 - from 2                         (`-` is the empty prefix)
+//! 410 told 1 9 +/a=v1@8+8 -/b=v0@9+3<v0@7      (a batch: progress, then events)
+//! 420 end 1 left                               (the client closed watch 1)
+//! 500 away                                     (an outage starts)
+//! 900 ready                                    (the outage ends)
+//! 900 renewed                                  (all leases were renewed)
 //! ```
-//! A row is `key=value@revision+created`, and `%ttl` behind it under a lease; an event is a row
-//! behind `+`, `~` or `-`, and `<value@revision` before it (`!` for no value).
+//!
+//! A row is `key=value@revision+created`, followed by `%ttl` if it has a TTL. An event is `+`
+//! (create), `~` (update) or `-` (delete), then a row, then `<value@revision` for the previous
+//! version. `!` stands for a missing previous value.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
 use anyhow::{Context, Result, bail};
 
-use super::{Answer, Batch, Call, Compare, End, Event, History, Kind, Request, Row, Stream};
-use super::{Txn, Write};
+use super::{
+    Batch, Call, ChangeKind, Compare, Event, History, Request, Response, Row, Stream, StreamEnd,
+};
+use super::{Txn, WriteOp};
 
-/// A history under way.
+/// Builds a history line by line.
 #[derive(Default)]
-pub struct Parsed {
+pub struct Parser {
     history: History,
     calls: HashMap<u64, usize>,
     streams: HashMap<u64, usize>,
-    away_since: Option<i64>,
+    outage_start: Option<i64>,
 }
 
-/// Reads a whole history.
+/// Parses a complete history.
 pub fn parse(text: &str) -> Result<History> {
-    let mut parsed = Parsed::default();
+    let mut parser = Parser::default();
     for (at, line) in text.lines().enumerate() {
-        parsed.line(line).with_context(|| format!("line {}: {line}", at + 1))?;
+        parser.parse_line(line).with_context(|| format!("line {}: {line}", at + 1))?;
     }
-    Ok(parsed.finish())
+    Ok(parser.finish())
 }
 
-impl Parsed {
-    /// Reads one line; blank lines and those that begin with `#` say nothing.
-    pub fn line(&mut self, line: &str) -> Result<()> {
+impl Parser {
+    /// Parses one line. Blank lines and lines that start with `#` are ignored.
+    pub fn parse_line(&mut self, line: &str) -> Result<()> {
         let line = line.trim();
         if line.is_empty() || line.starts_with('#') {
             return Ok(());
         }
-        let (time, rest) = line.split_once(' ').context("a line has a time and a verb")?;
-        let us: i64 = time.parse().context("the time")?;
+        let (time, rest) = line.split_once(' ').context("expected a time and a verb")?;
+        let us: i64 = time.parse().context("invalid time")?;
         let (verb, rest) = rest.split_once(' ').unwrap_or((rest, ""));
         match verb {
             "away" => {
-                self.away_since.get_or_insert(us);
+                self.outage_start.get_or_insert(us);
                 return Ok(());
             }
             "ready" => {
-                let since = self.away_since.take().context("it was away")?;
-                self.history.away.push((since, us));
+                let since =
+                    self.outage_start.take().context("`ready` without a preceding `away`")?;
+                self.history.outages.push((since, us));
                 return Ok(());
             }
             "renewed" => {
-                self.history.renewed.push(us);
+                self.history.renewals.push(us);
                 return Ok(());
             }
             _ => {}
         }
         let (id, rest) = rest.split_once(' ').unwrap_or((rest, ""));
-        self.of(us, verb, id.parse().context("the id")?, rest)
+        self.parse_entry(us, verb, id.parse().context("invalid id")?, rest)
     }
 
-    /// A line of the call or the stream `id`.
-    fn of(&mut self, us: i64, verb: &str, id: u64, rest: &str) -> Result<()> {
+    /// Parses a line that belongs to call or stream `id`.
+    fn parse_entry(&mut self, us: i64, verb: &str, id: u64, rest: &str) -> Result<()> {
         match verb {
             "call" | "final" => {
                 self.calls.insert(id, self.history.calls.len());
@@ -81,22 +86,23 @@ impl Parsed {
                     id,
                     invoked_us: us,
                     returned_us: None,
-                    request: request(rest)?,
-                    answer: Answer::Unknown,
+                    request: parse_request(rest)?,
+                    response: Response::Unknown,
                     is_final: verb == "final",
                 });
             }
             "back" => {
                 let call = self.calls.get(&id).context("no such call")?;
                 let call = &mut self.history.calls[*call];
-                (call.returned_us, call.answer) = (Some(us), answer(rest)?);
+                (call.returned_us, call.response) = (Some(us), parse_response(rest)?);
             }
             "watch" => {
-                let (prefix, from) = rest.split_once(" from ").context("watch PREFIX from REV")?;
+                let (prefix, from) =
+                    rest.split_once(" from ").context("expected `watch PREFIX from REV`")?;
                 self.streams.insert(id, self.history.streams.len());
                 self.history.streams.push(Stream {
                     id,
-                    prefix: unhidden(prefix),
+                    prefix: parse_prefix(prefix),
                     from: from.parse()?,
                     opened_us: us,
                     batches: Vec::new(),
@@ -105,67 +111,67 @@ impl Parsed {
             }
             "told" => {
                 let mut words = rest.split_whitespace();
-                let progress = words.next().context("the progress")?.parse()?;
-                let events = words.map(event).collect::<Result<_>>()?;
-                self.stream(id)?.batches.push(Batch { told_us: us, events, progress });
+                let progress = words.next().context("missing progress")?.parse()?;
+                let events = words.map(parse_event).collect::<Result<_>>()?;
+                self.stream(id)?.batches.push(Batch { delivered_us: us, events, progress });
             }
             "end" => {
                 let end = match rest {
-                    "compacted" => End::Compacted,
-                    "unavailable" => End::Unavailable,
-                    "left" => End::Left,
-                    "silent" => End::Silent,
-                    _ => bail!("an end {rest:?}"),
+                    "compacted" => StreamEnd::Compacted,
+                    "unavailable" => StreamEnd::Unavailable,
+                    "left" => StreamEnd::Closed,
+                    "silent" => StreamEnd::Stalled,
+                    _ => bail!("unknown end reason {rest:?}"),
                 };
                 self.stream(id)?.end = Some((us, end));
             }
-            _ => bail!("a verb {verb:?}"),
+            _ => bail!("unknown verb {verb:?}"),
         }
         Ok(())
     }
 
     fn stream(&mut self, id: u64) -> Result<&mut Stream> {
-        let place = self.streams.get(&id).context("no such watch")?;
-        Ok(&mut self.history.streams[*place])
+        let index = self.streams.get(&id).context("no such watch")?;
+        Ok(&mut self.history.streams[*index])
     }
 
     pub fn finish(mut self) -> History {
-        if let Some(since) = self.away_since {
-            self.history.away.push((since, i64::MAX));
+        if let Some(since) = self.outage_start {
+            self.history.outages.push((since, i64::MAX));
         }
         self.history
     }
 }
 
-/// The words `name VALUE` out of what follows a request's first argument.
+/// Returns the word that follows `name`, if any.
 fn option<'t>(words: &[&'t str], name: &str) -> Option<&'t str> {
     let at = words.iter().position(|word| *word == name)?;
     words.get(at + 1).copied()
 }
 
-fn request(text: &str) -> Result<Request> {
+fn parse_request(text: &str) -> Result<Request> {
     let (verb, rest) = text.split_once(' ').unwrap_or((text, ""));
     let words: Vec<&str> = rest.split_whitespace().collect();
-    let first = || words.first().copied().context("an argument");
+    let first = || words.first().copied().context("missing argument");
     let number = |name| option(&words, name).map_or(Ok(0), str::parse::<i64>);
     Ok(match verb {
-        "txn" => Request::Txn(txn(rest)?),
+        "txn" => Request::Txn(parse_txn(rest)?),
         "get" => Request::Get { key: first()?.to_owned(), at: number("at")? },
         "list" => Request::List {
-            prefix: unhidden(first()?),
+            prefix: parse_prefix(first()?),
             start_after: option(&words, "after").map(str::to_owned),
             limit: usize::try_from(number("limit")?)?,
             at: number("at")?,
         },
-        "count" => Request::Count { prefix: unhidden(first()?), at: number("at")? },
+        "count" => Request::Count { prefix: parse_prefix(first()?), at: number("at")? },
         "head" => Request::Head,
         "compact" => Request::Compact { at: first()?.parse()? },
         "compacted" => Request::Compacted,
-        _ => bail!("a request {verb:?}"),
+        _ => bail!("unknown request {verb:?}"),
     })
 }
 
-fn txn(text: &str) -> Result<Txn> {
+fn parse_txn(text: &str) -> Result<Txn> {
     let (writes, compares) = text.split_once("if ").unwrap_or((text, ""));
     let parts = |text: &str| -> Vec<Vec<String>> {
         let parts = text.split(',').map(|part| part.split_whitespace().map(str::to_owned));
@@ -175,12 +181,12 @@ fn txn(text: &str) -> Result<Txn> {
     let mut txn = Txn::default();
     for words in parts(writes) {
         let write = match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["put", key, value] => Write { key: (*key).into(), put: Some(((*value).into(), 0)) },
+            ["put", key, value] => WriteOp { key: (*key).into(), put: Some(((*value).into(), 0)) },
             ["put", key, value, "ttl", ttl] => {
-                Write { key: (*key).into(), put: Some(((*value).into(), ttl.parse()?)) }
+                WriteOp { key: (*key).into(), put: Some(((*value).into(), ttl.parse()?)) }
             }
-            ["del", key] => Write { key: (*key).into(), put: None },
-            _ => bail!("a write {:?}", strs(&words)),
+            ["del", key] => WriteOp { key: (*key).into(), put: None },
+            _ => bail!("invalid write {:?}", strs(&words)),
         };
         txn.writes.push(write);
     }
@@ -193,42 +199,45 @@ fn txn(text: &str) -> Result<Txn> {
                 end: (*end).into(),
                 since: since.parse()?,
             },
-            _ => bail!("a compare {:?}", strs(&words)),
+            _ => bail!("invalid compare {:?}", strs(&words)),
         };
         txn.compares.push(compare);
     }
     Ok(txn)
 }
 
-fn answer(text: &str) -> Result<Answer> {
+fn parse_response(text: &str) -> Result<Response> {
     let words: Vec<&str> = text.split_whitespace().collect();
-    let (verb, rest) = words.split_first().context("an answer")?;
+    let (verb, rest) = words.split_first().context("missing response")?;
     Ok(match *verb {
-        "committed" => Answer::Committed(rest.iter().map(|r| r.parse()).collect::<Result<_, _>>()?),
+        "committed" => {
+            Response::Committed(rest.iter().map(|r| r.parse()).collect::<Result<_, _>>()?)
+        }
         "failed" => {
-            let rows = rest.iter().map(|r| if *r == "-" { Ok(None) } else { row(r).map(Some) });
-            Answer::Failed(rows.collect::<Result<_>>()?)
+            let rows =
+                rest.iter().map(|r| if *r == "-" { Ok(None) } else { parse_row(r).map(Some) });
+            Response::Failed(rows.collect::<Result<_>>()?)
         }
-        "row" => Answer::Row(Some(row(rest.first().context("a row")?)?)),
-        "none" => Answer::Row(None),
+        "row" => Response::Row(Some(parse_row(rest.first().context("missing row")?)?)),
+        "none" => Response::Row(None),
         "page" => {
-            let (revision, rest) = rest.split_first().context("a revision")?;
+            let (revision, rest) = rest.split_first().context("missing revision")?;
             let more = rest.first() == Some(&"more");
-            let rows = rest.iter().skip(usize::from(more)).map(|r| row(r));
+            let rows = rest.iter().skip(usize::from(more)).map(|r| parse_row(r));
             let rows = rows.collect::<Result<_>>()?;
-            Answer::Page { rows, revision: revision.parse()?, more }
+            Response::Page { rows, revision: revision.parse()?, more }
         }
-        "count" => Answer::Count(rest.first().context("a number")?.parse()?),
-        "at" => Answer::Revision(rest.first().context("a revision")?.parse()?),
-        "compacted" => Answer::Compacted,
-        "future" => Answer::Future,
-        "unknown" => Answer::Unknown,
-        "unavailable" => Answer::Unavailable,
-        _ => bail!("an answer {text:?}"),
+        "count" => Response::Count(rest.first().context("missing count")?.parse()?),
+        "at" => Response::Revision(rest.first().context("missing revision")?.parse()?),
+        "compacted" => Response::Compacted,
+        "future" => Response::Future,
+        "unknown" => Response::Unknown,
+        "unavailable" => Response::Unavailable,
+        _ => bail!("unknown response {text:?}"),
     })
 }
 
-fn row(text: &str) -> Result<Row> {
+fn parse_row(text: &str) -> Result<Row> {
     let (key, rest) = text.split_once('=').context("key=value")?;
     let (value, rest) = rest.split_once('@').context("value@revision")?;
     let (revision, rest) = rest.split_once('+').context("revision+created")?;
@@ -242,48 +251,50 @@ fn row(text: &str) -> Result<Row> {
     })
 }
 
-fn event(text: &str) -> Result<Event> {
+fn parse_event(text: &str) -> Result<Event> {
     let kind = match text.chars().next() {
-        Some('+') => Kind::Created,
-        Some('~') => Kind::Updated,
-        Some('-') => Kind::Deleted,
-        _ => bail!("an event {text:?}"),
+        Some('+') => ChangeKind::Created,
+        Some('~') => ChangeKind::Updated,
+        Some('-') => ChangeKind::Deleted,
+        _ => bail!("invalid event {text:?}"),
     };
     let (now, before) = text[1..].split_once('<').unwrap_or((&text[1..], "!@0"));
     let (previous, previous_revision) = before.split_once('@').context("value@revision")?;
     let previous = (previous != "!").then(|| previous.to_owned());
     let previous_revision = previous_revision.parse()?;
-    Ok(Event { kind, row: row(now)?, previous, previous_revision })
+    Ok(Event { kind, row: parse_row(now)?, previous, previous_revision })
 }
 
-/// The empty prefix has a sign of its own.
-fn unhidden(prefix: &str) -> String {
+/// Parses a prefix. `-` stands for the empty prefix.
+fn parse_prefix(prefix: &str) -> String {
     if prefix == "-" { String::new() } else { prefix.to_owned() }
 }
 
-pub(super) fn hidden(prefix: &str) -> &str {
+pub(super) fn format_prefix(prefix: &str) -> &str {
     if prefix.is_empty() { "-" } else { prefix }
 }
 
-pub fn show_request(request: &Request) -> String {
+pub fn format_request(request: &Request) -> String {
     let at = |at: i64| if at == 0 { String::new() } else { format!(" at {at}") };
     match request {
-        Request::Txn(txn) => show_txn(txn),
+        Request::Txn(txn) => format_txn(txn),
         Request::Get { key, at: rev } => format!("get {key}{}", at(*rev)),
         Request::List { prefix, start_after, limit, at: rev } => {
             let after = start_after.as_ref().map_or(String::new(), |key| format!(" after {key}"));
             let limit = if *limit == 0 { String::new() } else { format!(" limit {limit}") };
-            format!("list {}{after}{limit}{}", hidden(prefix), at(*rev))
+            format!("list {}{after}{limit}{}", format_prefix(prefix), at(*rev))
         }
-        Request::Count { prefix, at: rev } => format!("count {}{}", hidden(prefix), at(*rev)),
+        Request::Count { prefix, at: rev } => {
+            format!("count {}{}", format_prefix(prefix), at(*rev))
+        }
         Request::Head => "head".to_owned(),
         Request::Compact { at } => format!("compact {at}"),
         Request::Compacted => "compacted".to_owned(),
     }
 }
 
-fn show_txn(txn: &Txn) -> String {
-    let write = |write: &Write| match &write.put {
+fn format_txn(txn: &Txn) -> String {
+    let write = |write: &WriteOp| match &write.put {
         Some((value, 0)) => format!("put {} {value}", write.key),
         Some((value, ttl)) => format!("put {} {value} ttl {ttl}", write.key),
         None => format!("del {}", write.key),
@@ -299,25 +310,25 @@ fn show_txn(txn: &Txn) -> String {
     format!("txn {writes}{condition}")
 }
 
-pub fn show_answer(answer: &Answer) -> String {
-    match answer {
-        Answer::Committed(revisions) => words("committed", revisions.iter().map(i64::to_string)),
-        Answer::Failed(rows) => {
-            let row = |row: &Option<Row>| row.as_ref().map_or("-".to_owned(), show_row);
+pub fn format_response(response: &Response) -> String {
+    match response {
+        Response::Committed(revisions) => words("committed", revisions.iter().map(i64::to_string)),
+        Response::Failed(rows) => {
+            let row = |row: &Option<Row>| row.as_ref().map_or("-".to_owned(), format_row);
             words("failed", rows.iter().map(row))
         }
-        Answer::Row(None) => "none".to_owned(),
-        Answer::Row(Some(row)) => format!("row {}", show_row(row)),
-        Answer::Page { rows, revision, more } => {
+        Response::Row(None) => "none".to_owned(),
+        Response::Row(Some(row)) => format!("row {}", format_row(row)),
+        Response::Page { rows, revision, more } => {
             let head = format!("page {revision}{}", if *more { " more" } else { "" });
-            words(&head, rows.iter().map(show_row))
+            words(&head, rows.iter().map(format_row))
         }
-        Answer::Count(n) => format!("count {n}"),
-        Answer::Revision(revision) => format!("at {revision}"),
-        Answer::Compacted => "compacted".to_owned(),
-        Answer::Future => "future".to_owned(),
-        Answer::Unknown => "unknown".to_owned(),
-        Answer::Unavailable => "unavailable".to_owned(),
+        Response::Count(n) => format!("count {n}"),
+        Response::Revision(revision) => format!("at {revision}"),
+        Response::Compacted => "compacted".to_owned(),
+        Response::Future => "future".to_owned(),
+        Response::Unknown => "unknown".to_owned(),
+        Response::Unavailable => "unavailable".to_owned(),
     }
 }
 
@@ -330,19 +341,19 @@ fn words(first: &str, rest: impl Iterator<Item = String>) -> String {
     text
 }
 
-fn show_row(row: &Row) -> String {
+fn format_row(row: &Row) -> String {
     let Row { key, value, revision, created, ttl_secs } = row;
     let ttl = if *ttl_secs == 0 { String::new() } else { format!("%{ttl_secs}") };
     format!("{key}={value}@{revision}+{created}{ttl}")
 }
 
-pub fn show_event(event: &Event) -> String {
+pub fn format_event(event: &Event) -> String {
     let sign = match event.kind {
-        Kind::Created => '+',
-        Kind::Updated => '~',
-        Kind::Deleted => '-',
+        ChangeKind::Created => '+',
+        ChangeKind::Updated => '~',
+        ChangeKind::Deleted => '-',
     };
-    let mut text = format!("{sign}{}", show_row(&event.row));
+    let mut text = format!("{sign}{}", format_row(&event.row));
     if event.previous.is_some() || event.previous_revision != 0 {
         let previous = event.previous.as_deref().unwrap_or("!");
         // Writing to a string cannot fail.
@@ -355,9 +366,8 @@ pub fn show_event(event: &Event) -> String {
 mod tests {
     use super::*;
 
-    /// What is read and shown again is the same.
     #[test]
-    fn both_ways() {
+    fn round_trips() {
         let requests = [
             "txn put /a v1, del /b, put /c v2 ttl 3 if absent /a, at /b 7, unchanged /k/ /k0 5",
             "txn del /a",
@@ -369,9 +379,9 @@ mod tests {
             "compacted",
         ];
         for text in requests {
-            assert_eq!(show_request(&request(text).expect(text)), text);
+            assert_eq!(format_request(&parse_request(text).expect(text)), text);
         }
-        let answers = [
+        let responses = [
             "committed 7 8",
             "committed",
             "failed - /a=v1@8+8%2",
@@ -384,21 +394,21 @@ mod tests {
             "compacted",
             "unknown",
         ];
-        for text in answers {
-            assert_eq!(show_answer(&answer(text).expect(text)), text);
+        for text in responses {
+            assert_eq!(format_response(&parse_response(text).expect(text)), text);
         }
         for text in ["+/a=v1@8+8", "~/a=v2@9+8%1<v1@8", "-/a=v2@10+8<v2@9", "~/a=v2@9+8<!@8"] {
-            assert_eq!(show_event(&event(text).expect(text)), text);
+            assert_eq!(format_event(&parse_event(text).expect(text)), text);
         }
     }
 
     #[test]
-    fn a_history_has_calls_streams_and_gaps() {
+    fn parses_calls_streams_and_outages() {
         let text = "0 call 1 head\n5 watch 1 - from 2\n7 back 1 at 3\n8 told 1 4 +/a=v@4+4\n\
                     9 away\n12 ready\n13 end 1 unavailable\n14 final 2 list -\n";
         let history = parse(text).expect("a history");
-        assert_eq!(history.away, [(9, 12)]);
-        assert_eq!(history.calls[0].answer, Answer::Revision(3));
+        assert_eq!(history.outages, [(9, 12)]);
+        assert_eq!(history.calls[0].response, Response::Revision(3));
         assert!(history.calls[1].is_final && history.calls[1].returned_us.is_none());
         assert_eq!(history.streams[0].batches[0].events.len(), 1);
         assert!(parse("x call").is_err() && parse("1 told 9 1").is_err());

@@ -1,13 +1,12 @@
-//! A disk for tests, under SQLite: it knows which writes a power loss may take.
+//! A simulated disk for SQLite that can lose power, fill up and fail to sync.
 //!
-//! SQLite's file system layer is wrapped in one that becomes the default of the process. For files
-//! in a watched folder it keeps what was durable at the last sync and the writes since; a cut of
-//! the power leaves any part of those writes, torn at sectors. The real files are written too but
-//! never synced: what is durable is this model's to say. It also fills up and fails to sync.
+//! This crate wraps SQLite's VFS and makes the wrapper the process default. For each file in a
+//! watched directory, it tracks the contents at the last sync and all later writes. A power failure
+//! keeps a random subset of those writes, torn at sector boundaries. The real files are written but
+//! never synced, since only the model decides what is durable.
 //!
-//! `unsafe` is allowed here and nowhere else in the tests: SQLite hands out raw file handles whose
-//! size we declare, and calls plain C functions. All of that is in [`shim`]; the model is safe
-//! code.
+//! This is the only test code that may use `unsafe`, because SQLite passes raw file handles to
+//! plain C functions. All unsafe code is in [`shim`].
 
 mod clock;
 mod model;
@@ -21,26 +20,26 @@ use parking_lot::Mutex;
 pub use crate::clock::step_clock;
 use crate::model::Model;
 
-/// A watched folder; forgotten when dropped.
+/// A simulated disk for one directory. Dropping it stops watching the directory.
 pub struct Disk {
-    folder: PathBuf,
+    dir: PathBuf,
     model: Arc<Mutex<Model>>,
 }
 
 impl Disk {
-    /// Watches the files that SQLite opens in `folder` from now on.
-    pub fn watch(folder: &Path) -> Self {
+    /// Tracks the files that SQLite opens in `dir` from now on.
+    pub fn watch(dir: &Path) -> Self {
         let model = Arc::new(Mutex::new(Model::default()));
-        shim::watch(folder, model.clone());
-        Self { folder: folder.to_owned(), model }
+        shim::watch(dir, model.clone());
+        Self { dir: dir.to_owned(), model }
     }
 
-    /// While it is full, files do not grow.
+    /// Sets whether the disk is full, in which case files cannot grow.
     pub fn set_full(&self, full: bool) {
         self.model.lock().full = full;
     }
 
-    /// While it is set, syncs fail, and what they should have made durable may be lost.
+    /// Sets whether syncs fail. The writes that they cover may then be lost.
     pub fn set_sync_fails(&self, fails: bool) {
         self.model.lock().sync_fails = fails;
     }
@@ -50,14 +49,14 @@ impl Disk {
         self.model.lock().skips_sync = skips;
     }
 
-    /// From now on every write and sync fails, and nothing more becomes durable.
+    /// Makes all further writes and syncs fail, so that nothing more becomes durable.
     pub fn cut_power(&self) {
-        self.model.lock().cut = true;
+        self.model.lock().power_is_cut = true;
     }
 
-    /// Writes into the folder `into` what a power loss leaves: each file as it was synced, and of
-    /// the writes since a part that `seed` chooses.
-    pub fn leave(&self, into: &Path, seed: u64) -> std::io::Result<()> {
+    /// Writes the files as they would be after a power failure to the directory `into`. `seed`
+    /// selects the unsynced writes that survive.
+    pub fn write_surviving_files(&self, into: &Path, seed: u64) -> std::io::Result<()> {
         for (path, bytes) in self.model.lock().after_power_loss(seed) {
             let name = path.file_name().expect("SQLite's files have names");
             std::fs::write(into.join(name), bytes)?;
@@ -65,7 +64,7 @@ impl Disk {
         Ok(())
     }
 
-    /// How many syncs there were.
+    /// Returns the number of successful syncs.
     pub fn n_syncs(&self) -> u64 {
         self.model.lock().n_syncs
     }
@@ -73,7 +72,7 @@ impl Disk {
 
 impl Drop for Disk {
     fn drop(&mut self) {
-        shim::forget(&self.folder);
+        shim::unwatch(&self.dir);
     }
 }
 

@@ -1,9 +1,9 @@
-//! What of each file is durable, and what was written since.
+//! Tracks the durable contents and the unsynced writes of each file.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// Sizes at which a write may be torn.
+/// The sector sizes at which a write may be torn.
 const SECTORS: [usize; 2] = [512, 4096];
 
 #[derive(Default)]
@@ -11,7 +11,7 @@ pub(crate) struct Model {
     pub(crate) full: bool,
     pub(crate) sync_fails: bool,
     pub(crate) skips_sync: bool,
-    pub(crate) cut: bool,
+    pub(crate) power_is_cut: bool,
     pub(crate) n_syncs: u64,
     files: HashMap<PathBuf, File>,
 }
@@ -19,72 +19,76 @@ pub(crate) struct Model {
 #[derive(Default)]
 struct File {
     durable: Vec<u8>,
-    since: Vec<Change>,
+    unsynced: Vec<Change>,
 }
 
 enum Change {
-    Write { at: usize, bytes: Vec<u8> },
-    Truncate { to: usize },
+    Write { offset: usize, bytes: Vec<u8> },
+    Truncate { len: usize },
 }
 
 impl Model {
-    /// A file as it is when it is first opened, all of it durable.
-    pub(crate) fn opened(&mut self, path: &Path) {
-        let read = || File { durable: std::fs::read(path).unwrap_or_default(), since: Vec::new() };
+    /// Starts tracking a file. Its initial contents count as durable.
+    pub(crate) fn on_open(&mut self, path: &Path) {
+        let read =
+            || File { durable: std::fs::read(path).unwrap_or_default(), unsynced: Vec::new() };
         self.files.entry(path.to_owned()).or_insert_with(read);
     }
 
-    pub(crate) fn written(&mut self, path: &Path, at: usize, bytes: &[u8]) {
+    pub(crate) fn on_write(&mut self, path: &Path, offset: usize, bytes: &[u8]) {
         if let Some(file) = self.files.get_mut(path) {
-            file.since.push(Change::Write { at, bytes: bytes.to_owned() });
+            file.unsynced.push(Change::Write { offset, bytes: bytes.to_owned() });
         }
     }
 
-    pub(crate) fn truncated(&mut self, path: &Path, to: usize) {
+    pub(crate) fn on_truncate(&mut self, path: &Path, len: usize) {
         if let Some(file) = self.files.get_mut(path) {
-            file.since.push(Change::Truncate { to });
+            file.unsynced.push(Change::Truncate { len });
         }
     }
 
-    pub(crate) fn synced(&mut self, path: &Path) {
+    pub(crate) fn on_sync(&mut self, path: &Path) {
         self.n_syncs += 1;
         if let Some(file) = self.files.get_mut(path) {
-            for change in file.since.drain(..) {
+            for change in file.unsynced.drain(..) {
                 apply(&mut file.durable, &change);
             }
         }
     }
 
-    pub(crate) fn deleted(&mut self, path: &Path) {
+    pub(crate) fn on_delete(&mut self, path: &Path) {
         self.files.remove(path);
     }
 
     pub(crate) fn after_power_loss(&self, seed: u64) -> Vec<(PathBuf, Vec<u8>)> {
-        let mut dice = Dice(seed | 1);
-        // In an order of their own, so that a seed means the same each time.
+        let mut rng = Rng(seed | 1);
+        // Sort the files so that a seed always gives the same result.
         let mut files: Vec<_> = self.files.iter().collect();
         files.sort_by_key(|(path, _)| *path);
-        let left = |(path, file): (&PathBuf, &File)| (path.clone(), file.left(&mut dice));
-        files.into_iter().map(left).collect()
+        let surviving_contents =
+            |(path, file): (&PathBuf, &File)| (path.clone(), file.surviving_contents(&mut rng));
+        files.into_iter().map(surviving_contents).collect()
     }
 }
 
 impl File {
-    fn left(&self, dice: &mut Dice) -> Vec<u8> {
+    fn surviving_contents(&self, rng: &mut Rng) -> Vec<u8> {
         let mut bytes = self.durable.clone();
-        // Nothing, a part, or nearly all of it: each is likely.
-        let kept_of_8 = [0, 1, 4, 7, 8][dice.below(5)];
-        let sector = SECTORS[dice.below(SECTORS.len())];
-        for change in &self.since {
+        // Vary the survival rate, so that losing nothing and losing everything are both common.
+        let survival_eighths = [0, 1, 4, 7, 8][rng.below(5)];
+        let sector = SECTORS[rng.below(SECTORS.len())];
+        for change in &self.unsynced {
             match change {
-                Change::Write { at, bytes: new } => {
-                    for (piece_at, piece) in pieces(*at, new, sector) {
-                        if dice.below(8) < kept_of_8 {
-                            write(&mut bytes, piece_at, piece);
+                Change::Write { offset: at, bytes: new } => {
+                    for (piece_offset, piece) in pieces(*at, new, sector) {
+                        if rng.below(8) < survival_eighths {
+                            write(&mut bytes, piece_offset, piece);
                         }
                     }
                 }
-                Change::Truncate { .. } if dice.below(8) < kept_of_8 => apply(&mut bytes, change),
+                Change::Truncate { .. } if rng.below(8) < survival_eighths => {
+                    apply(&mut bytes, change)
+                }
                 Change::Truncate { .. } => {}
             }
         }
@@ -92,42 +96,42 @@ impl File {
     }
 }
 
-/// A write cut where sectors end.
-fn pieces(at: usize, mut bytes: &[u8], sector: usize) -> Vec<(usize, &[u8])> {
-    let (mut at, mut pieces) = (at, Vec::new());
+/// Splits a write at sector boundaries.
+fn pieces(offset: usize, mut bytes: &[u8], sector: usize) -> Vec<(usize, &[u8])> {
+    let (mut offset, mut pieces) = (offset, Vec::new());
     while !bytes.is_empty() {
-        let n = (sector - at % sector).min(bytes.len());
+        let n = (sector - offset % sector).min(bytes.len());
         let (piece, rest) = bytes.split_at(n);
-        pieces.push((at, piece));
-        (at, bytes) = (at + n, rest);
+        pieces.push((offset, piece));
+        (offset, bytes) = (offset + n, rest);
     }
     pieces
 }
 
 fn apply(file: &mut Vec<u8>, change: &Change) {
     match change {
-        Change::Write { at, bytes } => write(file, *at, bytes),
-        Change::Truncate { to } => file.truncate(*to),
+        Change::Write { offset: at, bytes } => write(file, *at, bytes),
+        Change::Truncate { len: to } => file.truncate(*to),
     }
 }
 
-fn write(file: &mut Vec<u8>, at: usize, bytes: &[u8]) {
-    let end = at + bytes.len();
+fn write(file: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
+    let end = offset + bytes.len();
     if file.len() < end {
         file.resize(end, 0);
     }
-    file[at..end].copy_from_slice(bytes);
+    file[offset..end].copy_from_slice(bytes);
 }
 
-/// Xorshift: enough for choosing sectors.
-struct Dice(u64);
+/// A xorshift generator, which is good enough for choosing sectors.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, n: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
-        // The high bits are the better ones.
+        // The high bits are more random.
         ((self.0 >> 33) % n as u64) as usize
     }
 }

@@ -1,7 +1,7 @@
-//! The C side: a VFS that passes everything on to SQLite's own, and tells the model.
+//! A SQLite VFS that forwards calls to the default VFS and records changes in the model.
 //!
-//! A file handle of ours is a [`Handle`] with SQLite's handle right behind it in the same
-//! allocation, which SQLite makes `szOsFile` bytes long and zeroes before `xOpen`.
+//! Each file handle is a [`Handle`], directly followed by the default VFS's handle in the same
+//! allocation. SQLite allocates and zeroes `szOsFile` bytes for it before calling `xOpen`.
 
 use std::collections::HashMap;
 use std::ffi::{CStr, OsStr, c_char, c_int, c_void};
@@ -14,32 +14,33 @@ use rusqlite::ffi;
 
 use crate::model::Model;
 
-type Watched = HashMap<PathBuf, Arc<Mutex<Model>>>;
+type WatchedDirs = HashMap<PathBuf, Arc<Mutex<Model>>>;
 
-static WATCHED: OnceLock<Mutex<Watched>> = OnceLock::new();
-/// SQLite's own VFS, as a number: raw pointers are not shared between threads.
+static WATCHED: OnceLock<Mutex<WatchedDirs>> = OnceLock::new();
+/// The address of the default VFS. It is stored as an integer because raw pointers are not `Sync`.
 static ORIGINAL: OnceLock<usize> = OnceLock::new();
 
-pub(crate) fn watch(folder: &Path, model: Arc<Mutex<Model>>) {
+pub(crate) fn watch(dir: &Path, model: Arc<Mutex<Model>>) {
     install();
-    watched().lock().insert(folder.to_owned(), model);
+    watched().lock().insert(dir.to_owned(), model);
 }
 
-pub(crate) fn forget(folder: &Path) {
-    watched().lock().remove(folder);
+pub(crate) fn unwatch(dir: &Path) {
+    watched().lock().remove(dir);
 }
 
-fn watched() -> &'static Mutex<Watched> {
+fn watched() -> &'static Mutex<WatchedDirs> {
     WATCHED.get_or_init(Mutex::default)
 }
 
 fn install() {
     ORIGINAL.get_or_init(|| {
-        // SAFETY: SQLite initialises itself, and its default VFS lives as long as the process. The
-        // copy is leaked, so it does too; `vfs` below it is ours alone until it is registered.
+        // SAFETY: SQLite initializes itself, and its default VFS lives as long as the process. So
+        // does our copy, because it is leaked. We have exclusive access to `vfs` until it is
+        // registered.
         unsafe {
             let original = ffi::sqlite3_vfs_find(std::ptr::null());
-            assert!(!original.is_null(), "SQLite has a VFS");
+            assert!(!original.is_null(), "SQLite has no default VFS");
             let mut vfs = Box::new(*original);
             vfs.zName = c"watched".as_ptr();
             vfs.szOsFile += size_of::<Handle>() as c_int;
@@ -47,30 +48,30 @@ fn install() {
             vfs.xOpen = Some(open);
             vfs.xDelete = Some(delete);
             let registered = ffi::sqlite3_vfs_register(Box::leak(vfs), 1);
-            assert_eq!(registered, ffi::SQLITE_OK, "SQLite takes the VFS");
+            assert_eq!(registered, ffi::SQLITE_OK, "cannot register the VFS");
             original as usize
         }
     });
 }
 
 fn original() -> *mut ffi::sqlite3_vfs {
-    *ORIGINAL.get().expect("it is installed before it is used") as *mut ffi::sqlite3_vfs
+    *ORIGINAL.get().expect("the VFS is installed before use") as *mut ffi::sqlite3_vfs
 }
 
 #[repr(C)]
 struct Handle {
     base: ffi::sqlite3_file,
-    /// What we know of the file; null for files that are not watched.
-    file: *mut File,
+    /// The file's tracking state, or null if it is not watched.
+    file: *mut WatchedFile,
 }
 
-struct File {
+struct WatchedFile {
     path: PathBuf,
     model: Arc<Mutex<Model>>,
 }
 
 static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
-    // 3 would offer memory mapping, whose writes nobody could see.
+    // Version 3 would enable memory mapping, whose writes we could not intercept.
     iVersion: 2,
     xClose: Some(close),
     xRead: Some(read),
@@ -92,30 +93,32 @@ static METHODS: ffi::sqlite3_io_methods = ffi::sqlite3_io_methods {
     xUnfetch: None,
 };
 
-/// SQLite's handle behind ours.
+/// Returns the default VFS's handle, which follows ours.
 ///
 /// # Safety
-/// `file` was made by [`open`], or is being made.
+///
+/// `file` must be a handle that SQLite passed to [`open`].
 unsafe fn inner(file: *mut ffi::sqlite3_file) -> *mut ffi::sqlite3_file {
     // SAFETY: the allocation is `size_of::<Handle>()` longer than SQLite's own handle.
     unsafe { file.cast::<Handle>().add(1).cast() }
 }
 
 /// # Safety
-/// `file` was opened by [`open`] and is not closed.
-unsafe fn watched_file<'f>(file: *mut ffi::sqlite3_file) -> Option<&'f File> {
+///
+/// `file` must have been opened by [`open`] and must not be closed yet.
+unsafe fn watched_file<'f>(file: *mut ffi::sqlite3_file) -> Option<&'f WatchedFile> {
     // SAFETY: `open` set the field to null or to a box that `close` frees.
     unsafe { (*file.cast::<Handle>()).file.as_ref() }
 }
 
-/// Calls a method of SQLite's handle behind `$file`.
-macro_rules! pass {
+/// Forwards a call to the inner handle of `$file`.
+macro_rules! forward {
     ($file:ident . $method:ident ( $($arg:expr),* )) => {{
-        // SAFETY: SQLite calls this with a handle that `open` made, and its arguments are passed on
-        // as they are; its own VFS has all methods of version 2.
+        // SAFETY: SQLite passes a handle that `open` initialized, and the arguments are forwarded
+        // unchanged. The default VFS implements all version 2 methods.
         unsafe {
             let inner = inner($file);
-            let method = (*(*inner).pMethods).$method.expect("SQLite's files have it");
+            let method = (*(*inner).pMethods).$method.expect("the default VFS implements this method");
             method(inner, $($arg),*)
         }
     }};
@@ -129,57 +132,59 @@ unsafe extern "C" fn open(
     out_flags: *mut c_int,
 ) -> c_int {
     let handle = file.cast::<Handle>();
-    // SAFETY: SQLite gives an allocation of `szOsFile` bytes, and the rest goes to its own VFS as
-    // it came. A handle without methods is not closed.
+    // SAFETY: SQLite provides `szOsFile` bytes, and the other arguments are forwarded unchanged.
+    // SQLite does not close a handle whose methods are null.
     unsafe {
         (*handle).base.pMethods = std::ptr::null();
         (*handle).file = std::ptr::null_mut();
         let vfs = original();
-        let opened = (*vfs).xOpen.expect("a VFS opens")(vfs, name, inner(file), flags, out_flags);
+        let opened =
+            (*vfs).xOpen.expect("every VFS has xOpen")(vfs, name, inner(file), flags, out_flags);
         if (*inner(file)).pMethods.is_null() {
             return opened;
         }
         (*handle).base.pMethods = &METHODS;
-        if let Some(found) = find(name) {
-            found.model.lock().opened(&found.path);
-            (*handle).file = Box::into_raw(Box::new(found));
+        if let Some(tracked) = find(name) {
+            tracked.model.lock().on_open(&tracked.path);
+            (*handle).file = Box::into_raw(Box::new(tracked));
         }
         opened
     }
 }
 
 /// # Safety
-/// `name` is null or ends with NUL.
-unsafe fn find(name: *const c_char) -> Option<File> {
+///
+/// `name` must be null or NUL-terminated.
+unsafe fn find(name: *const c_char) -> Option<WatchedFile> {
     if name.is_null() {
         return None;
     }
-    // SAFETY: as above.
+    // SAFETY: `name` is not null, so the caller guarantees that it is NUL-terminated.
     let name = unsafe { CStr::from_ptr(name) };
     let path = Path::new(OsStr::from_bytes(name.to_bytes()));
     let model = watched().lock().get(path.parent()?)?.clone();
-    Some(File { path: path.to_owned(), model })
+    Some(WatchedFile { path: path.to_owned(), model })
 }
 
 unsafe extern "C" fn delete(_: *mut ffi::sqlite3_vfs, name: *const c_char, sync: c_int) -> c_int {
-    // SAFETY: SQLite's arguments go on as they came.
+    // SAFETY: SQLite's arguments are forwarded unchanged.
     unsafe {
-        if let Some(found) = find(name) {
-            let mut model = found.model.lock();
-            if model.cut {
+        if let Some(tracked) = find(name) {
+            let mut model = tracked.model.lock();
+            if model.power_is_cut {
                 return ffi::SQLITE_IOERR_DELETE;
             }
-            model.deleted(&found.path);
+            model.on_delete(&tracked.path);
         }
         let vfs = original();
-        (*vfs).xDelete.expect("a VFS deletes")(vfs, name, sync)
+        (*vfs).xDelete.expect("every VFS has xDelete")(vfs, name, sync)
     }
 }
 
 unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
-    let closed = pass!(file.xClose());
+    let closed = forward!(file.xClose());
     let handle = file.cast::<Handle>();
-    // SAFETY: the handle is closed once; the box is `open`'s.
+    // SAFETY: `open` allocated the box, and SQLite closes each handle only once.
     unsafe {
         if !(*handle).file.is_null() {
             drop(Box::from_raw((*handle).file));
@@ -193,53 +198,57 @@ unsafe extern "C" fn write(
     file: *mut ffi::sqlite3_file,
     bytes: *const c_void,
     n: c_int,
-    at: i64,
+    offset: i64,
 ) -> c_int {
     // SAFETY: the handle is open.
-    let Some(known) = (unsafe { watched_file(file) }) else {
-        return pass!(file.xWrite(bytes, n, at));
+    let Some(tracked) = (unsafe { watched_file(file) }) else {
+        return forward!(file.xWrite(bytes, n, offset));
     };
-    let mut model = known.model.lock();
-    if model.cut {
+    let mut model = tracked.model.lock();
+    if model.power_is_cut {
         return ffi::SQLITE_IOERR_WRITE;
     }
     let mut size = 0;
-    if model.full && pass!(file.xFileSize(&mut size)) == ffi::SQLITE_OK && at + i64::from(n) > size
+    if model.full
+        && forward!(file.xFileSize(&mut size)) == ffi::SQLITE_OK
+        && offset + i64::from(n) > size
     {
         return ffi::SQLITE_FULL;
     }
-    let written = pass!(file.xWrite(bytes, n, at));
+    let written = forward!(file.xWrite(bytes, n, offset));
     if written == ffi::SQLITE_OK {
-        // SAFETY: SQLite says that there are `n` bytes.
+        // SAFETY: SQLite guarantees that `bytes` points to `n` bytes.
         let bytes = unsafe { std::slice::from_raw_parts(bytes.cast::<u8>(), n as usize) };
-        model.written(&known.path, at as usize, bytes);
+        model.on_write(&tracked.path, offset as usize, bytes);
     }
     written
 }
 
-unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, to: i64) -> c_int {
+unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, len: i64) -> c_int {
     // SAFETY: the handle is open.
-    let Some(known) = (unsafe { watched_file(file) }) else { return pass!(file.xTruncate(to)) };
-    let mut model = known.model.lock();
-    if model.cut {
+    let Some(tracked) = (unsafe { watched_file(file) }) else {
+        return forward!(file.xTruncate(len));
+    };
+    let mut model = tracked.model.lock();
+    if model.power_is_cut {
         return ffi::SQLITE_IOERR_TRUNCATE;
     }
-    let truncated = pass!(file.xTruncate(to));
+    let truncated = forward!(file.xTruncate(len));
     if truncated == ffi::SQLITE_OK {
-        model.truncated(&known.path, to as usize);
+        model.on_truncate(&tracked.path, len as usize);
     }
     truncated
 }
 
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
     // SAFETY: the handle is open.
-    let Some(known) = (unsafe { watched_file(file) }) else { return pass!(file.xSync(flags)) };
-    let mut model = known.model.lock();
-    if model.cut || model.sync_fails {
+    let Some(tracked) = (unsafe { watched_file(file) }) else { return forward!(file.xSync(flags)) };
+    let mut model = tracked.model.lock();
+    if model.power_is_cut || model.sync_fails {
         return ffi::SQLITE_IOERR_FSYNC;
     }
     if !model.skips_sync {
-        model.synced(&known.path);
+        model.on_sync(&tracked.path);
     }
     ffi::SQLITE_OK
 }
@@ -248,41 +257,41 @@ unsafe extern "C" fn read(
     file: *mut ffi::sqlite3_file,
     bytes: *mut c_void,
     n: c_int,
-    at: i64,
+    offset: i64,
 ) -> c_int {
-    pass!(file.xRead(bytes, n, at))
+    forward!(file.xRead(bytes, n, offset))
 }
 
 unsafe extern "C" fn file_size(file: *mut ffi::sqlite3_file, size: *mut i64) -> c_int {
-    pass!(file.xFileSize(size))
+    forward!(file.xFileSize(size))
 }
 
 unsafe extern "C" fn lock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
-    pass!(file.xLock(level))
+    forward!(file.xLock(level))
 }
 
 unsafe extern "C" fn unlock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
-    pass!(file.xUnlock(level))
+    forward!(file.xUnlock(level))
 }
 
 unsafe extern "C" fn check_reserved_lock(file: *mut ffi::sqlite3_file, held: *mut c_int) -> c_int {
-    pass!(file.xCheckReservedLock(held))
+    forward!(file.xCheckReservedLock(held))
 }
 
 unsafe extern "C" fn file_control(
     file: *mut ffi::sqlite3_file,
-    what: c_int,
+    op: c_int,
     value: *mut c_void,
 ) -> c_int {
-    pass!(file.xFileControl(what, value))
+    forward!(file.xFileControl(op, value))
 }
 
 unsafe extern "C" fn sector_size(file: *mut ffi::sqlite3_file) -> c_int {
-    pass!(file.xSectorSize())
+    forward!(file.xSectorSize())
 }
 
 unsafe extern "C" fn device_characteristics(file: *mut ffi::sqlite3_file) -> c_int {
-    pass!(file.xDeviceCharacteristics())
+    forward!(file.xDeviceCharacteristics())
 }
 
 unsafe extern "C" fn shm_map(
@@ -292,22 +301,22 @@ unsafe extern "C" fn shm_map(
     extend: c_int,
     out: *mut *mut c_void,
 ) -> c_int {
-    pass!(file.xShmMap(page, page_bytes, extend, out))
+    forward!(file.xShmMap(page, page_bytes, extend, out))
 }
 
 unsafe extern "C" fn shm_lock(
     file: *mut ffi::sqlite3_file,
-    at: c_int,
+    offset: c_int,
     n: c_int,
     flags: c_int,
 ) -> c_int {
-    pass!(file.xShmLock(at, n, flags))
+    forward!(file.xShmLock(offset, n, flags))
 }
 
 unsafe extern "C" fn shm_barrier(file: *mut ffi::sqlite3_file) {
-    pass!(file.xShmBarrier());
+    forward!(file.xShmBarrier());
 }
 
 unsafe extern "C" fn shm_unmap(file: *mut ffi::sqlite3_file, delete: c_int) -> c_int {
-    pass!(file.xShmUnmap(delete))
+    forward!(file.xShmUnmap(delete))
 }

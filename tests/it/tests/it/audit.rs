@@ -1,4 +1,4 @@
-//! Audit events in the log and at a webhook.
+//! Tests the audit log and the audit webhook.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -8,7 +8,7 @@ use it::receiver::Receiver;
 use it::{Files, Server};
 use serde_json::{Value, json};
 
-const MAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
+const CONFIG_MAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
 pub fn policy_flag(files: &Files, rules: &str) -> String {
     let policy = format!(
@@ -23,14 +23,14 @@ fn start(files: &Files, rules: &str) -> (Server, String) {
     (Server::start_with(&[&policy_flag(files, rules), &format!("--audit-log-path={log}")]), log)
 }
 
-/// The complete lines of a log.
+/// Parses the events in an audit log, ignoring an incomplete last line.
 fn events(log: &str) -> Vec<Value> {
     let text = std::fs::read_to_string(log).expect("read the log");
     let lines = text.split_inclusive('\n').filter(|line| line.ends_with('\n'));
     lines.map(|line| serde_json::from_str(line).expect("an event")).collect()
 }
 
-fn named(name: &str) -> Value {
+fn config_map(name: &str) -> Value {
     json!({"metadata": {"name": name}, "data": {"k": "v"}})
 }
 
@@ -42,20 +42,20 @@ fn events_follow_the_policy() {
         {level: RequestResponse, verbs: [create, list], omitStages: [RequestReceived]},
         {level: Request, verbs: [patch]}, {level: Metadata}";
     let (mut server, log) = start(&files, rules);
-    let (token, object) = (server.token("kcp-admin"), format!("{MAPS}/a"));
-    server.admin("POST", MAPS, &named("a"));
-    server.admin("POST", MAPS, &named("a"));
+    let (token, object) = (server.token("kcp-admin"), format!("{CONFIG_MAPS}/a"));
+    server.admin("POST", CONFIG_MAPS, &config_map("a"));
+    server.admin("POST", CONFIG_MAPS, &config_map("a"));
     server.admin("PATCH", &object, &json!({"kind": "ConfigMap"}));
-    server.admin("GET", MAPS, &Value::Null);
+    server.admin("GET", CONFIG_MAPS, &Value::Null);
     // A write that is reported as rejected must not have happened.
     assert_eq!(
-        server.master("DELETE", &format!("{object}?includeObject=x"), &Value::Null).code,
+        server.shard_admin("DELETE", &format!("{object}?includeObject=x"), &Value::Null).code,
         400
     );
-    assert_eq!(server.master("GET", &object, &Value::Null).code, 200);
+    assert_eq!(server.shard_admin("GET", &object, &Value::Null).code, 200);
     server.send("GET", &object, Some("wrong"), &[], b"");
     server.send("GET", &object, Some(&token), &[("Impersonate-User", "bob")], b"");
-    server.admin("GET", &format!("{MAPS}?watch=1&timeoutSeconds=1"), &Value::Null);
+    server.admin("GET", &format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=1"), &Value::Null);
     server.stop();
     let columns = "/stage /verb /objectRef/name /user/username /impersonatedUser/username /responseStatus/code \
         /requestObject/data /requestObject/kind /responseObject/kind /responseObject/metadata/managedFields \
@@ -83,15 +83,15 @@ fn events_follow_the_policy() {
 }
 
 #[test]
-fn writes_of_controllers_are_recorded() {
+fn controller_writes_are_recorded() {
     let files = Files::default();
     let (server, log) = start(&files, "{level: Request, users: ['system:kcp:controllers']}");
-    let cluster = server.workspace("team");
-    let is_it = |event: &Value| {
+    let cluster = server.create_workspace("team");
+    let is_namespace_write = |event: &Value| {
         event["annotations"]["kcp.io/cluster"] == cluster
             && event["requestObject"]["kind"] == "Namespace"
     };
-    server.until("the event", || events(&log).into_iter().find(is_it));
+    server.wait_until("the event", || events(&log).into_iter().find(is_namespace_write));
 }
 
 #[test]
@@ -99,12 +99,12 @@ fn every_acknowledged_write_has_its_event_after_a_kill() {
     let files = Files::default();
     let (mut server, log) = start(&files, "{level: Metadata}");
     let (url, token) =
-        (format!("{}{MAPS}", server.url), format!("Bearer {}", server.token("kcp-admin")));
+        (format!("{}{CONFIG_MAPS}", server.url), format!("Bearer {}", server.token("kcp-admin")));
     let acknowledged = Mutex::new(Vec::new());
     let write = |writer: u32| {
         let agent = it::agent();
         for name in (0..10_000).map(|n| format!("w{writer}-{n}")) {
-            match agent.post(&url).header("Authorization", &token).send_json(named(&name)) {
+            match agent.post(&url).header("Authorization", &token).send_json(config_map(&name)) {
                 Ok(response) if response.status() == 201 => acknowledged.lock().unwrap().push(name),
                 _ => return,
             }
@@ -114,7 +114,9 @@ fn every_acknowledged_write_has_its_event_after_a_kill() {
         for writer in 0..8 {
             threads.spawn(move || write(writer));
         }
-        server.until("some writes", || (acknowledged.lock().unwrap().len() >= 100).then_some(()));
+        server.wait_until("some writes", || {
+            (acknowledged.lock().unwrap().len() >= 100).then_some(())
+        });
         server.kill();
     });
     let events = events(&log);
@@ -136,18 +138,21 @@ fn only_strict_mode_rejects_a_write_that_cannot_be_recorded() {
             "--audit-log-path=/dev/full",
             &format!("--audit-log-mode={mode}"),
         ]);
-        let created = server.admin("POST", MAPS, &named("a"));
+        let created = server.admin("POST", CONFIG_MAPS, &config_map("a"));
         assert_eq!(
-            (created.code, server.master("GET", &format!("{MAPS}/a"), &Value::Null).code),
+            (
+                created.code,
+                server.shard_admin("GET", &format!("{CONFIG_MAPS}/a"), &Value::Null).code
+            ),
             want
         );
-        let metrics = server.master("GET", "/metrics", &Value::Null).text();
+        let metrics = server.shard_admin("GET", "/metrics", &Value::Null).text();
         assert!(metrics.contains("apiserver_audit_error_total{plugin=\"log\"} 2\n"), "{metrics}");
     }
 }
 
 #[test]
-fn the_webhook_gets_batches_with_retries_and_the_rest_at_shutdown() {
+fn webhook_batches_are_retried_and_flushed_at_shutdown() {
     let files = Files::default();
     let webhook = Receiver::start(&files, &[503, 413]).unwrap();
     let kubeconfig = json!({
@@ -166,12 +171,12 @@ fn the_webhook_gets_batches_with_retries_and_the_rest_at_shutdown() {
         "--audit-webhook-initial-backoff=10ms",
     ]);
     let batch = || {
-        let list: Value = serde_json::from_slice(&webhook.request().1).expect("an EventList");
+        let list: Value = serde_json::from_slice(&webhook.next_request().1).expect("an EventList");
         let events = list["items"].as_array().into_iter().flatten();
         events.filter_map(|event| event["objectRef"]["name"].as_str()).collect::<String>()
     };
     for name in ["a", "b", "c"] {
-        server.admin("POST", MAPS, &named(name));
+        server.admin("POST", CONFIG_MAPS, &config_map(name));
     }
     assert_eq!([batch(), batch(), batch(), batch()], ["ab", "ab", "a", "b"]);
     server.stop();

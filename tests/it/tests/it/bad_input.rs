@@ -1,7 +1,5 @@
-//! Hostile input gets its answer, at a bounded cost, and the server goes on.
-//!
-//! The project keeps a numbered list of hostile inputs; a test's name carries the row that it
-//! covers. Rows 12 and 13 (CEL) and CBOR wait for the parts that they are about.
+//! Tests that the server rejects hostile input with the right error, at a bounded cost, and keeps
+//! serving afterwards.
 
 mod bodies;
 mod crds;
@@ -16,7 +14,7 @@ mod routes;
 mod urls;
 
 use it::raw::Cost;
-use it::{Answer, Server};
+use it::{Response, Server};
 use serde_json::{Value, json};
 
 const JSON: &str = "application/json";
@@ -27,73 +25,87 @@ const JSON_PATCH: &str = "application/json-patch+json";
 
 const CONFIG_MAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 const CRDS: &str = "/clusters/root/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-/// The objects of [`Rig::widgets`].
+/// The collection defined by [`Fixture::create_widget_crd`].
 const WIDGETS: &str = "/clusters/root/apis/example.dev/v1/namespaces/default/widgets";
 
-/// A bar of memory for one hostile request, in MiB.
+/// The memory budget for one hostile request.
 const PEAK_MIB: u64 = 16;
 
-/// A server, and whoever asks it.
-struct Rig {
+/// A server and the tokens of its admin users.
+struct Fixture {
     server: Server,
-    /// `kcp-admin`: may do everything in workspaces, nothing that only `system:masters` may.
-    admin: String,
-    /// `shard-admin`, of `system:masters`.
-    master: String,
+    /// The token of `kcp-admin`, who has full access to workspaces but is not in `system:masters`.
+    admin_token: String,
+    /// The token of `shard-admin`, who is in `system:masters`.
+    shard_admin_token: String,
 }
 
-impl Rig {
+impl Fixture {
     fn start() -> Self {
-        Self::of(Server::start())
+        Self::new(Server::start())
     }
 
-    fn of(server: Server) -> Self {
-        let (admin, master) = (server.token("kcp-admin"), server.token("shard-admin"));
-        Self { server, admin, master }
+    fn new(server: Server) -> Self {
+        let (admin_token, shard_admin_token) =
+            (server.token("kcp-admin"), server.token("shard-admin"));
+        Self { server, admin_token, shard_admin_token }
     }
 
-    /// A request as `kcp-admin`.
-    fn ask(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Answer {
-        self.server.send(method, target, Some(&self.admin), headers, body)
+    /// Sends a request as `kcp-admin`.
+    fn send(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &[u8]) -> Response {
+        self.server.send(method, target, Some(&self.admin_token), headers, body)
     }
 
-    fn get(&self, target: &str) -> Answer {
-        self.ask("GET", target, &[], b"")
+    fn get(&self, target: &str) -> Response {
+        self.send("GET", target, &[], b"")
     }
 
-    /// A body of some media type.
-    fn put(&self, method: &str, target: &str, media: &str, body: impl AsRef<[u8]>) -> Answer {
-        self.ask(method, target, &[("Content-Type", media)], body.as_ref())
+    /// Sends a request with a body of the given media type.
+    fn send_body(
+        &self,
+        method: &str,
+        target: &str,
+        media: &str,
+        body: impl AsRef<[u8]>,
+    ) -> Response {
+        self.send(method, target, &[("Content-Type", media)], body.as_ref())
     }
 
-    fn post(&self, target: &str, object: &Value) -> Answer {
-        self.put("POST", target, JSON, object.to_string())
+    fn post(&self, target: &str, object: &Value) -> Response {
+        self.send_body("POST", target, JSON, object.to_string())
     }
 
-    /// The answer is `want` (`code [reason]`), and the server still answers.
-    fn check(&self, what: &str, answer: &Answer, want: &str) {
-        let text = answer.text();
-        assert_eq!(answer.verdict(), want, "{what}: {}", text.get(..500).unwrap_or(&text));
+    /// Asserts that the response matches `want` (`code [reason]`) and that the server is still
+    /// ready.
+    fn check(&self, what: &str, response: &Response, want: &str) {
+        let text = response.text();
+        assert_eq!(
+            response.code_and_reason(),
+            want,
+            "{what}: {}",
+            text.get(..500).unwrap_or(&text)
+        );
         self.server.assert_alive(what);
     }
 
-    /// The same, and what the request cost.
-    fn checked_cost(&self, what: &str, want: &str, ask: impl FnOnce() -> Answer) -> Cost {
-        let (answer, cost) = self.server.cost(ask);
-        self.check(what, &answer, want);
+    /// Sends a request, verifies the response with [`Self::check`] and returns the request's cost.
+    fn check_and_measure(&self, what: &str, want: &str, send: impl FnOnce() -> Response) -> Cost {
+        let (response, cost) = self.server.measure(send);
+        self.check(what, &response, want);
         cost
     }
 
-    /// Makes a CRD whose `spec` is of this schema, and waits until it is served.
-    fn widgets(&self, spec: Value) {
+    /// Creates the Widget CRD with the given schema for `spec`, and waits until it is served.
+    fn create_widget_crd(&self, spec: Value) {
         let root = json!({"type": "object", "properties": {"spec": spec}});
-        let made = self.post(CRDS, &crd("widgets", &root));
-        assert_eq!(made.code, 201, "{}", made.text());
-        self.server.until("the CRD is served", || (self.get(WIDGETS).code == 200).then_some(()));
+        let created = self.post(CRDS, &crd("widgets", &root));
+        assert_eq!(created.code, 201, "{}", created.text());
+        self.server
+            .wait_until("the CRD is served", || (self.get(WIDGETS).code == 200).then_some(()));
     }
 }
 
-/// A namespaced CRD of group `example.dev`.
+/// Builds a namespaced CRD in the group `example.dev`.
 fn crd(plural: &str, schema: &Value) -> Value {
     let kind = format!("{}{}", plural[..1].to_uppercase(), plural[1..].trim_end_matches('s'));
     json!({

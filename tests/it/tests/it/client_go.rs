@@ -1,5 +1,5 @@
-//! client-go against the real program: what its informers, clientsets, leader election, mapper and
-//! pager make of the server. The scenarios are `tests/tools/clientgo`.
+//! Tests client-go's informers, clientsets, leader election, REST mapper and pager against the
+//! server. The scenarios are in `tests/tools/clientgo`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -7,15 +7,15 @@ use std::process::{Command, Stdio};
 use expect_test::{Expect, expect};
 use it::{Server, tool};
 
-/// Runs a scenario in a workspace's cluster and compares what it prints.
+/// Runs a scenario in the current workspace and compares its output with `want`.
 fn check(server: &Server, scenario: &str, want: &Expect) {
     let output = Command::new(tool("clientgo"))
         .arg(server.kubeconfig())
         .arg(scenario)
         .output()
         .expect("run clientgo");
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{scenario}: {told}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{scenario}: {stderr}");
     want.assert_eq(&String::from_utf8_lossy(&output.stdout));
 }
 
@@ -104,7 +104,7 @@ fn kinds_are_found_by_discovery() {
 }
 
 #[test]
-fn an_informer_goes_on_after_a_restart() {
+fn informer_resumes_after_a_restart() {
     let mut server = Server::start();
     let mut child = Command::new(tool("clientgo"))
         .arg(server.kubeconfig())
@@ -113,23 +113,23 @@ fn an_informer_goes_on_after_a_restart() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("run clientgo");
-    let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
-    let mut told = String::new();
+    let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
+    let mut output = String::new();
     loop {
-        let line = lines.next().expect("it says when to restart").expect("text");
+        let line = lines.next().expect("the client requests a restart").expect("text");
         if line == "restart" {
             break;
         }
-        told = told + &line + "\n";
+        output = output + &line + "\n";
     }
     assert_eq!(server.stop().0, Some(0));
     let again = Server::start_on(&server.root, server.port(), &[]);
     let _again = again.expect("start again on the same port");
-    child.stdin.take().expect("its input").write_all(b"\n").expect("tell it");
+    child.stdin.take().expect("stdin is piped").write_all(b"\n").expect("signal the client");
     for line in lines {
-        told = told + &line.expect("text") + "\n";
+        output = output + &line.expect("text") + "\n";
     }
-    assert!(child.wait().expect("wait for it").success(), "{told}");
+    assert!(child.wait().expect("wait for the client").success(), "{output}");
     expect![[r#"
         added a=1
         began with initial events: true
@@ -139,5 +139,5 @@ fn an_informer_goes_on_after_a_restart() {
         watched on from a revision: true
         left in the store: 0 pending events: 0
     "#]]
-    .assert_eq(&told);
+    .assert_eq(&output);
 }

@@ -1,6 +1,7 @@
-//! The deployment files in `deploy/`: each as its tool takes it, and as it serves.
+//! Validates the files in `deploy/` with the tools that consume them, and runs them against a
+//! server.
 //!
-//! If systemd-analyze, Caddy or promtool is missing, its tests say that they did not run.
+//! Tests are skipped with a notice if systemd-analyze, Caddy or promtool is missing.
 
 mod caddy;
 mod monitoring;
@@ -9,14 +10,14 @@ pub mod systemd;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// A file of `deploy/`.
-fn file(name: &str) -> PathBuf {
+/// Returns the path of a file in `deploy/`.
+fn deploy_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(name)
 }
 
-/// Says that a tool is missing.
-fn not_run(tool: &str) {
-    // Not by a macro, whose text the test runner keeps back when a test passes.
-    let told = format!("deploy: NOT RUN: there is no {tool}\n");
-    let _ = std::io::stderr().write_all(told.as_bytes());
+/// Reports that a test was skipped because a tool is missing.
+fn report_skipped(tool: &str) {
+    // Avoid `eprintln!`, because the test runner hides its output for passing tests.
+    let message = format!("deploy: NOT RUN: {tool} is missing\n");
+    let _ = std::io::stderr().write_all(message.as_bytes());
 }

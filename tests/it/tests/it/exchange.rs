@@ -1,55 +1,57 @@
-//! A Go kcp on our store behind kine, and ours on a store that it filled: each serves what the
-//! other wrote, and goes on writing.
+//! Tests storage compatibility with Go kcp. The two servers take turns on one database, and each
+//! must serve and update the data that the other wrote.
 //!
-//! It needs the programs of the two projects. Where the environment names them (`KCP_BIN` and
-//! `KINE_BIN`) it runs; elsewhere it says that it did not. Ours is always the one under test.
+//! These tests are skipped with a notice unless `KCP_BIN` and `KINE_BIN` point to Go kcp and kine
+//! binaries.
 
-mod content;
+mod dataset;
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use it::{PATIENCE, Server};
+use it::{Server, TIMEOUT};
 use test_servers::free_port;
 
-use content::Content;
+use dataset::Dataset;
 
-/// Go kcp takes ten seconds on a quiet machine of two cores.
-const GO_PATIENCE: Duration = Duration::from_secs(300);
+/// Go kcp takes ten seconds to start even on an idle two-core machine.
+const GO_START_TIMEOUT: Duration = Duration::from_secs(300);
 
-struct Others {
+struct GoBinaries {
     kcp: PathBuf,
     kine: PathBuf,
 }
 
-/// The other programs; says so when they are not named.
-fn others() -> Option<Others> {
-    let named = |name: &str| std::env::var_os(name).map(PathBuf::from);
-    let Some((kcp, kine)) = named("KCP_BIN").zip(named("KINE_BIN")) else {
-        // Not by a macro, whose text the test runner keeps back when a test passes.
-        let told = "exchange: NOT RUN: name a Go kcp in KCP_BIN and a kine in KINE_BIN\n";
-        let _ = std::io::stderr().write_all(told.as_bytes());
+/// Returns the paths of Go kcp and kine, or prints a notice if they are not set.
+fn go_binaries() -> Option<GoBinaries> {
+    let path_from_env = |name: &str| std::env::var_os(name).map(PathBuf::from);
+    let Some((kcp, kine)) = path_from_env("KCP_BIN").zip(path_from_env("KINE_BIN")) else {
+        // Avoid `eprintln!`, because the test runner hides its output for passing tests.
+        let message =
+            "exchange: NOT RUN: set KCP_BIN to a Go kcp binary and KINE_BIN to a kine binary\n";
+        let _ = std::io::stderr().write_all(message.as_bytes());
         return None;
     };
-    Some(Others { kcp, kine })
+    Some(GoBinaries { kcp, kine })
 }
 
-/// kine, or what takes its place, on a file; ends with the value.
+/// A kine or `ferroplane store` process that serves a SQLite file. It is killed on drop.
 pub(super) struct Kine {
     child: Child,
     pub(super) url: String,
 }
 
 impl Kine {
-    /// `program` has kine's flags, whichever it is.
-    pub(super) fn start(mut program: Command, file: &Path) -> Self {
+    /// Starts `command`, which must accept kine's flags.
+    pub(super) fn start(mut command: Command, file: &Path) -> Self {
         let port = free_port();
         let url = format!("http://127.0.0.1:{port}");
         let parameters = "_journal=WAL&_busy_timeout=30000&_txlock=immediate&cache=shared";
-        let log = std::fs::File::create(file.with_extension("kine.log")).expect("make a log");
-        let child = program
+        let log =
+            std::fs::File::create(file.with_extension("kine.log")).expect("create the log file");
+        let child = command
             .arg(format!("--endpoint=sqlite://{}?{parameters}", file.display()))
             .args([&format!("--listen-address={url}"), "--metrics-bind-address=0"])
             .stdin(Stdio::null())
@@ -57,9 +59,9 @@ impl Kine {
             .stderr(log)
             .spawn()
             .expect("run kine");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < deadline, "kine does not listen after {PATIENCE:?}");
+            assert!(Instant::now() < deadline, "kine is not listening after {TIMEOUT:?}");
             std::thread::sleep(Duration::from_millis(20));
         }
         Self { child, url }
@@ -73,100 +75,107 @@ impl Drop for Kine {
     }
 }
 
-/// Runs `what` against a Go kcp on the file, and stops it and kine.
-fn with_go(others: &Others, root: &Path, file: &Path, what: impl FnOnce(&Server)) {
-    with_go_on(Command::new(&others.kine), others, root, file, what);
+/// Starts kine and Go kcp on `file`, runs `test` and stops both.
+fn with_go(go_binaries: &GoBinaries, root: &Path, file: &Path, test: impl FnOnce(&Server)) {
+    with_go_on(Command::new(&go_binaries.kine), go_binaries, root, file, test);
 }
 
-/// The same with our endpoint in kine's place.
-fn with_go_on_ours(others: &Others, root: &Path, file: &Path, what: impl FnOnce(&Server)) {
-    let mut store = Command::new(it::program());
+/// Like [`with_go`], but with `ferroplane store` instead of kine.
+fn with_go_on_ferroplane_store(
+    go_binaries: &GoBinaries,
+    root: &Path,
+    file: &Path,
+    test: impl FnOnce(&Server),
+) {
+    let mut store = Command::new(it::binary());
     store.arg("store");
-    with_go_on(store, others, root, file, what);
+    with_go_on(store, go_binaries, root, file, test);
 }
 
 fn with_go_on(
     endpoint: Command,
-    others: &Others,
+    go_binaries: &GoBinaries,
     root: &Path,
     file: &Path,
-    what: impl FnOnce(&Server),
+    test: impl FnOnce(&Server),
 ) {
     let kine = Kine::start(endpoint, file);
     let store = format!("--etcd-servers={}", kine.url);
-    let mut server = Server::start_other(&others.kcp, root, &[&store], GO_PATIENCE)
-        .expect("start the other kcp");
-    what(&server);
+    let mut server = Server::start_binary(&go_binaries.kcp, root, &[&store], GO_START_TIMEOUT)
+        .expect("start Go kcp");
+    test(&server);
     server.stop();
 }
 
-fn with_ours(root: &Path, file: &Path, what: impl FnOnce(&Server)) {
+fn with_ferroplane(root: &Path, file: &Path, test: impl FnOnce(&Server)) {
     let store = format!("--etcd-servers=sqlite://{}", file.display());
     let mut server = Server::start_in(root, &[&store]).expect("start the server");
-    what(&server);
-    Content::check_endpoints(&server);
+    test(&server);
+    Dataset::check_endpoints(&server);
     assert_eq!(server.stop().0, Some(0));
 }
 
 #[test]
-fn go_kcp_serves_our_store_and_we_serve_it_after() {
-    let Some(others) = others() else { return };
-    let dir = tempfile::tempdir().expect("make a folder");
-    let (ours, go) = (dir.path().join("ours"), dir.path().join("go"));
-    let mut content = Content::default();
-    // Our default store, not one that was named.
-    let mut server = Server::start_in(&ours, &[]).expect("start the server");
-    content.write(&server, "first");
+fn ferroplane_data_round_trips_through_go_kcp() {
+    let Some(go_binaries) = go_binaries() else { return };
+    let dir = tempfile::tempdir().expect("create a directory");
+    let (ferroplane_root, go_root) = (dir.path().join("ours"), dir.path().join("go"));
+    let mut dataset = Dataset::default();
+    // Use the default embedded store.
+    let mut server = Server::start_in(&ferroplane_root, &[]).expect("start the server");
+    dataset.write(&server, "first");
     assert_eq!(server.stop().0, Some(0));
-    let file = ours.join("ferroplane.db");
-    with_go(&others, &go, &file, |server| {
-        content.check(server);
-        content.write(server, "second");
+    let file = ferroplane_root.join("ferroplane.db");
+    with_go(&go_binaries, &go_root, &file, |server| {
+        dataset.check(server);
+        dataset.write(server, "second");
     });
-    with_ours(&ours, &file, |server| {
-        content.check(server);
-        content.write(server, "third");
+    with_ferroplane(&ferroplane_root, &file, |server| {
+        dataset.check(server);
+        dataset.write(server, "third");
     });
-    // In our folder it uses our key and our tokens besides.
-    with_go(&others, &ours, &file, |server| content.check(server));
+    // In Ferroplane's root directory, Go kcp also uses Ferroplane's key and tokens.
+    with_go(&go_binaries, &ferroplane_root, &file, |server| dataset.check(server));
 }
 
 #[test]
-fn we_serve_a_store_of_go_kcp_and_it_serves_it_after() {
-    let Some(others) = others() else { return };
-    let dir = tempfile::tempdir().expect("make a folder");
-    let go = dir.path().join("go");
+fn go_kcp_data_round_trips_through_ferroplane() {
+    let Some(go_binaries) = go_binaries() else { return };
+    let dir = tempfile::tempdir().expect("create a directory");
+    let go_root = dir.path().join("go");
     let file = dir.path().join("kine.db");
-    let mut content = Content::default();
-    with_go(&others, &go, &file, |server| {
-        content.write(server, "first");
-        content.write_with_rules(server, "first");
+    let mut dataset = Dataset::default();
+    with_go(&go_binaries, &go_root, &file, |server| {
+        dataset.write(server, "first");
+        dataset.write_with_rules(server, "first");
     });
-    // In its folder: ours uses its key and its tokens.
-    with_ours(&go, &file, |server| {
-        content.check(server);
-        content.check_rules_hold(server, "first");
-        content.write(server, "second");
+    // In Go kcp's root directory, Ferroplane also uses Go kcp's key and tokens.
+    with_ferroplane(&go_root, &file, |server| {
+        dataset.check(server);
+        dataset.assert_rules_enforced(server, "first");
+        dataset.write(server, "second");
     });
-    with_go(&others, &go, &file, |server| {
-        content.check(server);
-        content.check_rules_hold(server, "first");
+    with_go(&go_binaries, &go_root, &file, |server| {
+        dataset.check(server);
+        dataset.assert_rules_enforced(server, "first");
     });
 }
 
 #[test]
-fn go_kcp_runs_on_our_endpoint_and_on_kine_by_turns() {
-    let Some(others) = others() else { return };
-    let dir = tempfile::tempdir().expect("make a folder");
-    let (go, file) = (dir.path().join("go"), dir.path().join("kine.db"));
-    let mut content = Content::default();
-    with_go_on_ours(&others, &go, &file, |server| content.write(server, "first"));
-    with_go(&others, &go, &file, |server| {
-        content.check(server);
-        content.write(server, "second");
+fn go_kcp_alternates_between_ferroplane_store_and_kine() {
+    let Some(go_binaries) = go_binaries() else { return };
+    let dir = tempfile::tempdir().expect("create a directory");
+    let (go_root, file) = (dir.path().join("go"), dir.path().join("kine.db"));
+    let mut dataset = Dataset::default();
+    with_go_on_ferroplane_store(&go_binaries, &go_root, &file, |server| {
+        dataset.write(server, "first")
     });
-    with_go_on_ours(&others, &go, &file, |server| {
-        content.check(server);
-        content.write(server, "third");
+    with_go(&go_binaries, &go_root, &file, |server| {
+        dataset.check(server);
+        dataset.write(server, "second");
+    });
+    with_go_on_ferroplane_store(&go_binaries, &go_root, &file, |server| {
+        dataset.check(server);
+        dataset.write(server, "third");
     });
 }

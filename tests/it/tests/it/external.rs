@@ -1,11 +1,11 @@
-//! External backends from the mapping file.
+//! Tests proxying to the external backends in `--miniproxy-mapping-file`.
 
 use it::receiver::Receiver;
 use it::{Files, Server};
 use serde_json::json;
 
 #[test]
-fn a_backend_learns_the_real_user_and_no_credentials() {
+fn backend_receives_the_real_user_but_no_credentials() {
     let files = Files::default();
     let backend = Receiver::start(&files, &[418]).unwrap();
     let mappings = json!([
@@ -20,9 +20,9 @@ fn a_backend_learns_the_real_user_and_no_credentials() {
     let forged = ["X-Remote-User", "X_Remote_User", "X-Team", "X-Remote-Extra-A"]
         .map(|name| (name, "forged"));
     let target = "/services/shop/clusters/root:a/apis/g/v1/things?a=%20";
-    let answer = server.send("POST", target, Some(&token), &forged, b"body");
-    assert_eq!((answer.code, &*answer.text()), (418, "ok"));
-    let (head, body) = backend.request();
+    let response = server.send("POST", target, Some(&token), &forged, b"body");
+    assert_eq!((response.code, &*response.text()), (418, "ok"));
+    let (head, body) = backend.next_request();
     assert_eq!(body, b"body");
     for want in
         [&format!("POST {target} "), "x-remote-user: kcp-admin\r", "x-team: system:kcp:admin\r"]

@@ -1,4 +1,4 @@
-//! Start and stop: files, modes, tokens.
+//! Tests the files in the root directory: their permissions, and their reuse after a restart.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -8,7 +8,7 @@ use it::Server;
 use serde_json::{Value, json};
 
 #[test]
-fn files_and_modes() {
+fn creates_private_files_and_a_kubeconfig() {
     let server = Server::start();
     let mode = |file: &str| {
         let path = server.root.join(file);
@@ -16,7 +16,7 @@ fn files_and_modes() {
         meta.permissions().mode() & 0o777
     };
     assert_eq!(mode(""), 0o700);
-    // Scripts read the kubeconfig line by line, as Go kcp writes it.
+    // Scripts parse the kubeconfig line by line, so its layout must match Go kcp's.
     let text = std::fs::read_to_string(server.kubeconfig()).expect("read the kubeconfig");
     for line in
         ["    certificate-authority-data: LS0t", "    server: https://", "  name: system:admin\n"]
@@ -37,17 +37,17 @@ fn files_and_modes() {
 fn everything_survives_a_restart() {
     let mut server = Server::start();
     let path = "/clusters/root/api/v1/namespaces/default/configmaps";
-    let made = server
+    let created = server
         .admin("POST", path, &json!({"metadata": {"name": "kept"}, "data": {"a": "1"}}))
         .json();
     let tokens = [server.token("kcp-admin"), server.token("shard-admin")];
     let (code, took) = server.stop();
     assert_eq!(code, Some(0));
     assert!(took < Duration::from_secs(2), "{took:?}");
-    let again = Server::start_in(&server.root, &[]).expect("start again");
-    assert_eq!([again.token("kcp-admin"), again.token("shard-admin")], tokens);
-    let found = again.admin("GET", &format!("{path}/kept"), &Value::Null).json();
-    assert_eq!(found, made);
+    let restarted = Server::start_in(&server.root, &[]).expect("restart the server");
+    assert_eq!([restarted.token("kcp-admin"), restarted.token("shard-admin")], tokens);
+    let found = restarted.admin("GET", &format!("{path}/kept"), &Value::Null).json();
+    assert_eq!(found, created);
 }
 
 #[test]
@@ -64,12 +64,12 @@ fn a_new_address_gets_a_new_certificate() {
         let name = format!("--tls-server-name={name}");
         server.kubectl_with(config, &["--server", &url, &name, "get", "--raw", "/readyz"])
     };
-    // The CA is still the one that old kubeconfigs have.
+    // The CA is unchanged, so old kubeconfigs still work.
     for config in [server.kubeconfig(), old_config] {
-        let (told, code) = get(&server, &config, "kcp.example.com");
-        assert_eq!(code, 0, "{}: {told}", config.display());
+        let (output, code) = get(&server, &config, "kcp.example.com");
+        assert_eq!(code, 0, "{}: {output}", config.display());
     }
-    let (told, _) = get(&server, &server.kubeconfig(), "other.example.com");
-    assert!(told.contains("certificate is valid for kcp.example.com"), "{told}");
+    let (output, _) = get(&server, &server.kubeconfig(), "other.example.com");
+    assert!(output.contains("certificate is valid for kcp.example.com"), "{output}");
     server.stop();
 }

@@ -1,68 +1,69 @@
-//! A disk that has filled up: deletes are taken, what grows is refused, and a restart succeeds.
+//! Tests behaviour on a full disk. Deletes and restarts must succeed, and writes that need more
+//! space must be rejected.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use it::{PATIENCE, Server, program};
+use it::{Server, TIMEOUT, binary};
 use serde_json::{Value, json};
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 const MIB: usize = 1 << 20;
 
-/// A small file system, in a mount namespace that lives as long as this.
+/// A small tmpfs in a private mount namespace, which is destroyed on drop.
 struct Disk {
     dir: tempfile::TempDir,
     holder: Child,
 }
 
 impl Disk {
-    /// `None` where nothing may be mounted.
+    /// Returns `None` if this environment doesn't permit mounting.
     fn mount(n_mib: u32) -> Option<Self> {
-        let dir = tempfile::tempdir().expect("make a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
         let root = dir.path().join("root");
-        std::fs::create_dir(&root).expect("make a folder");
+        std::fs::create_dir(&root).expect("create a directory");
         let script = "mount -t tmpfs -o size=$0m none \"$1\" && echo mounted && cat";
         let mut command = Command::new("unshare");
         command.args(["-rm", "sh", "-c", script, &n_mib.to_string()]).arg(&root);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut holder = command.spawn().ok()?;
-        let mut told = String::new();
-        let stdout = holder.stdout.take().expect("its output is read");
-        BufReader::new(stdout).read_line(&mut told).expect("read");
-        if told.is_empty() {
-            eprintln!("no file system may be mounted here: not tested");
+        let mut output = String::new();
+        let stdout = holder.stdout.take().expect("stdout is piped");
+        BufReader::new(stdout).read_line(&mut output).expect("read");
+        if output.is_empty() {
+            eprintln!("skipped: cannot mount a file system in this environment");
             return None;
         }
         Some(Self { dir, holder })
     }
 
-    /// The mounted folder, from here and from within.
+    /// Returns a path to the mount point that works both inside and outside the namespace.
     fn root(&self) -> PathBuf {
         let inside = format!("/proc/{}/root", self.holder.id());
         Path::new(&inside)
-            .join(self.dir.path().strip_prefix("/").expect("a whole path"))
+            .join(self.dir.path().strip_prefix("/").expect("an absolute path"))
             .join("root")
     }
 
     fn start(&self) -> Server {
         let script = self.dir.path().join("ferroplane");
         let enter = format!("nsenter -t {} -U -m --preserve-credentials", self.holder.id());
-        let line = format!("#!/bin/sh\nexec {enter} {} \"$@\"\n", program().display());
+        let line = format!("#!/bin/sh\nexec {enter} {} \"$@\"\n", binary().display());
         std::fs::write(&script, line).expect("write a script");
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(&script, mode).expect("chmod");
-        // The same URL at every port: nothing that is stored changes with a restart.
+        // Use fixed shard URLs, so that restarting on a new port doesn't change any stored object.
         let url = "https://localhost:6443";
-        let flags =
-            ["base", "external", "virtual-workspace"].map(|of| format!("--shard-{of}-url={url}"));
+        let flags = ["base", "external", "virtual-workspace"]
+            .map(|kind| format!("--shard-{kind}-url={url}"));
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        Server::start_other(&script, &self.root(), &flags, PATIENCE).expect("start the server")
+        Server::start_binary(&script, &self.root(), &flags, TIMEOUT).expect("start the server")
     }
 
-    /// Somebody else's file takes all that is free.
+    /// Fills all free space with an unrelated file.
     fn fill(&self) {
-        let mut filler = std::fs::File::create(self.root().join("filler")).expect("make a file");
+        let mut filler = std::fs::File::create(self.root().join("filler")).expect("create a file");
         let _ = std::io::copy(&mut std::io::repeat(1).take(u64::MAX), &mut filler);
         let _ = filler.flush();
     }
@@ -89,17 +90,19 @@ fn deletes_and_restarts_need_no_space() {
         assert_eq!(create(&server, name, MIB).code, 201);
     }
     let reserve = disk.root().join("ferroplane.db.reserve");
-    server.until("there is a reserve", || reserve.exists().then_some(()));
+    server.wait_until("the reserve file exists", || reserve.exists().then_some(()));
     server.stop();
     disk.fill();
 
     let mut server = disk.start();
-    let refused =
+    let rejected =
         (0..100).map(|n| create(&server, &format!("more-{n}"), MIB)).find(|a| a.code != 201);
-    let refused = refused.expect("the disk is full").refusal();
-    assert!(refused.starts_with("503 ServiceUnavailable"), "{refused}");
-    assert!(refused.contains("only deletes and small updates are taken"), "{refused}");
-    server.until("it is not ready", || (server.get("/readyz").ok()?.code == 500).then_some(()));
+    let rejected = rejected.expect("the disk is full").error_summary();
+    assert!(rejected.starts_with("503 ServiceUnavailable"), "{rejected}");
+    assert!(rejected.contains("only deletes and small updates are accepted"), "{rejected}");
+    server.wait_until("the server is unready", || {
+        (server.get("/readyz").ok()?.code == 500).then_some(())
+    });
     for name in &names {
         let path = format!("{CONFIGMAPS}/{name}");
         let marked = server.admin("DELETE", &path, &Value::Null);
@@ -112,29 +115,31 @@ fn deletes_and_restarts_need_no_space() {
 
     let server = disk.start();
     std::fs::remove_file(disk.root().join("filler")).expect("free some space");
-    server.until("it is ready", || (server.get("/readyz").ok()?.code == 200).then_some(()));
+    server.wait_until("the server is ready", || {
+        (server.get("/readyz").ok()?.code == 200).then_some(())
+    });
     assert_eq!(create(&server, "after", MIB).code, 201);
 }
 
 #[test]
-fn a_disk_may_fill_up_at_any_time() {
+fn deletes_succeed_if_the_disk_fills_up_while_running() {
     let Some(disk) = Disk::mount(160) else { return };
     let server = disk.start();
     let reserve = disk.root().join("ferroplane.db.reserve");
-    server.until("there is a reserve", || reserve.exists().then_some(()));
+    server.wait_until("the reserve file exists", || reserve.exists().then_some(()));
     let create = |n: usize| {
         let data = json!({"x": "y".repeat(MIB / 4)});
         let object = json!({"metadata": {"name": format!("n{n}")}, "data": data});
         server.admin("POST", CONFIGMAPS, &object)
     };
-    // The log of the store gets longer than its index is at first.
+    // Grow the write-ahead log beyond the initial size of its index.
     for n in 0..60 {
         assert_eq!(create(n).code, 201);
     }
     disk.fill();
-    let refused = (60..1000).map(create).find(|answer| answer.code != 201);
-    let refused = refused.expect("the disk is full").refusal();
-    assert!(refused.contains("only deletes and small updates are taken"), "{refused}");
+    let rejected = (60..1000).map(create).find(|response| response.code != 201);
+    let rejected = rejected.expect("the disk is full").error_summary();
+    assert!(rejected.contains("only deletes and small updates are accepted"), "{rejected}");
     let deleted = server.admin("DELETE", &format!("{CONFIGMAPS}/n0"), &Value::Null);
     assert_eq!(deleted.code, 200, "{}", deleted.text());
 }

@@ -1,54 +1,56 @@
-//! What an object owns goes with it, before it, or stays.
+//! Tests garbage collection with background, foreground and orphan deletion.
 
 use it::Server;
 use serde_json::{Value, json};
 
-/// Makes a ConfigMap owned by others, and answers its uid.
-fn make(server: &Server, name: &str, owners: &[(&str, &str)]) -> String {
+/// Creates a ConfigMap with the given owners and returns its uid.
+fn create(server: &Server, name: &str, owners: &[(&str, &str)]) -> String {
     let owner = |(name, uid): &(&str, &str)| json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": uid, "blockOwnerDeletion": true});
     let owners: Vec<Value> = owners.iter().map(owner).collect();
     let body = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "ownerReferences": owners}});
-    let answer = server.admin("POST", "/clusters/root/api/v1/namespaces/default/configmaps", &body);
-    assert_eq!(answer.code, 201, "{}", answer.refusal());
-    answer.json()["metadata"]["uid"].as_str().expect("a uid").to_owned()
+    let response =
+        server.admin("POST", "/clusters/root/api/v1/namespaces/default/configmaps", &body);
+    assert_eq!(response.code, 201, "{}", response.error_summary());
+    response.json()["metadata"]["uid"].as_str().expect("a uid").to_owned()
 }
 
-fn is_there(server: &Server, name: &str) -> bool {
+fn exists(server: &Server, name: &str) -> bool {
     let path = format!("/clusters/root/api/v1/namespaces/default/configmaps/{name}");
     server.admin("GET", &path, &Value::Null).code == 200
 }
 
-fn gone(server: &Server, name: &str) {
-    server.until(&format!("{name} to go"), || (!is_there(server, name)).then_some(()));
+fn wait_until_gone(server: &Server, name: &str) {
+    server.wait_until(&format!("{name} is gone"), || (!exists(server, name)).then_some(()));
 }
 
-/// What has no namespace cannot be owned by what has one.
+/// A namespaced object cannot own a cluster-scoped one.
 #[test]
 fn a_cluster_scoped_object_outlives_an_owner_in_a_namespace() {
     let server = Server::start();
-    let uid = make(&server, "owner", &[]);
+    let uid = create(&server, "owner", &[]);
     let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": uid, "blockOwnerDeletion": true});
     let role = json!({"metadata": {"name": "kept", "ownerReferences": [owner]}, "rules": []});
     let roles = "/clusters/root/apis/rbac.authorization.k8s.io/v1/clusterroles";
     assert_eq!(server.admin("POST", roles, &role).code, 201);
-    make(&server, "dependent", &[("owner", &uid)]);
+    create(&server, "dependent", &[("owner", &uid)]);
     server.kubectl_ok(&["delete", "cm", "owner", "--cascade=foreground", "--wait=false"]);
-    gone(&server, "dependent");
+    wait_until_gone(&server, "dependent");
     assert_eq!(server.admin("GET", &format!("{roles}/kept"), &Value::Null).code, 200);
 }
 
 #[test]
-fn owners_and_what_they_own() {
+fn deletion_follows_the_propagation_policy() {
     let server = Server::start();
-    // In the background, through two generations; who has another owner stays, without the one.
-    let (top, other) = (make(&server, "top", &[]), make(&server, "other", &[]));
-    let middle = make(&server, "middle", &[("top", &top)]);
-    make(&server, "leaf", &[("middle", &middle)]);
-    make(&server, "shared", &[("top", &top), ("other", &other)]);
+    // Background deletion cascades through two levels. An object with a second owner only loses the
+    // reference.
+    let (top, other) = (create(&server, "top", &[]), create(&server, "other", &[]));
+    let middle = create(&server, "middle", &[("top", &top)]);
+    create(&server, "leaf", &[("middle", &middle)]);
+    create(&server, "shared", &[("top", &top), ("other", &other)]);
     server.kubectl_ok(&["delete", "configmap", "top"]);
-    gone(&server, "middle");
-    gone(&server, "leaf");
-    server.until("shared to have one owner", || {
+    wait_until_gone(&server, "middle");
+    wait_until_gone(&server, "leaf");
+    server.wait_until("shared to have one owner", || {
         let owners = server.kubectl_ok(&[
             "get",
             "cm",
@@ -59,13 +61,13 @@ fn owners_and_what_they_own() {
         (owners == "other").then_some(())
     });
 
-    // Nobody is left to own it from the start.
-    make(&server, "lost", &[("never", "00000000-0000-0000-0000-000000000000")]);
-    gone(&server, "lost");
+    // An object whose owner never existed is collected.
+    create(&server, "lost", &[("never", "00000000-0000-0000-0000-000000000000")]);
+    wait_until_gone(&server, "lost");
 
-    // In the foreground: the owner waits.
-    let first = make(&server, "first", &[]);
-    make(&server, "second", &[("first", &first)]);
+    // In foreground deletion, the owner waits for its dependents.
+    let first = create(&server, "first", &[]);
+    create(&server, "second", &[("first", &first)]);
     server.kubectl_ok(&[
         "patch",
         "cm",
@@ -75,17 +77,17 @@ fn owners_and_what_they_own() {
         r#"{"metadata":{"finalizers":["example.dev/hold"]}}"#,
     ]);
     server.kubectl_ok(&["delete", "cm", "first", "--cascade=foreground", "--wait=false"]);
-    server.until("second to be deleted", || {
-        let at = server.kubectl_ok(&[
+    server.wait_until("second to be deleted", || {
+        let timestamp = server.kubectl_ok(&[
             "get",
             "cm",
             "second",
             "-o",
             "jsonpath={.metadata.deletionTimestamp}",
         ]);
-        (!at.is_empty()).then_some(())
+        (!timestamp.is_empty()).then_some(())
     });
-    assert!(is_there(&server, "first"), "it waits for what it owns");
+    assert!(exists(&server, "first"), "the owner should wait for its dependent");
     server.kubectl_ok(&[
         "patch",
         "cm",
@@ -94,14 +96,14 @@ fn owners_and_what_they_own() {
         "-p",
         r#"{"metadata":{"finalizers":null}}"#,
     ]);
-    gone(&server, "second");
-    gone(&server, "first");
+    wait_until_gone(&server, "second");
+    wait_until_gone(&server, "first");
 
-    // Left behind.
-    let owner = make(&server, "owner", &[]);
-    make(&server, "orphan", &[("owner", &owner)]);
+    // Orphan deletion keeps the dependent and removes its owner reference.
+    let owner = create(&server, "owner", &[]);
+    create(&server, "orphan", &[("owner", &owner)]);
     server.kubectl_ok(&["delete", "cm", "owner", "--cascade=orphan", "--wait=false"]);
-    gone(&server, "owner");
+    wait_until_gone(&server, "owner");
     let owners =
         server.kubectl_ok(&["get", "cm", "orphan", "-o", "jsonpath={.metadata.ownerReferences}"]);
     assert_eq!(owners, "");
@@ -110,14 +112,14 @@ fn owners_and_what_they_own() {
 #[test]
 fn a_cycle_of_owners_is_deleted_in_the_foreground() {
     let server = Server::start();
-    let a = make(&server, "a", &[]);
-    let b = make(&server, "b", &[("a", &a)]);
-    let c = make(&server, "c", &[("b", &b)]);
+    let a = create(&server, "a", &[]);
+    let b = create(&server, "b", &[("a", &a)]);
+    let c = create(&server, "c", &[("b", &b)]);
     let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "c", "uid": c, "blockOwnerDeletion": true});
     let patch = json!({"metadata": {"ownerReferences": [owner]}}).to_string();
     server.kubectl_ok(&["patch", "cm", "a", "--type=merge", "-p", &patch]);
     server.kubectl_ok(&["delete", "cm", "a", "--cascade=foreground", "--wait=false"]);
     for name in ["a", "b", "c"] {
-        gone(&server, name);
+        wait_until_gone(&server, name);
     }
 }

@@ -1,13 +1,13 @@
-//! Discovery, OpenAPI, objects and storage keys of a new server, against those of a Go kcp.
+//! Compares a new server's discovery, OpenAPI, objects and storage keys with those of Go kcp.
 //!
-//! The facts lie in `tests/oracle/golden` (its README says how they were taken). What is random on
-//! every server is replaced by words on both sides. What differs is listed in [`DIFFERENT`] with
-//! the reason; anything else that differs is a fault of ours, and so is a row without a difference.
-//! The values of the store have a test beside the codec (`fp-keyspace/tests/golden.rs`).
+//! The golden files are in `tests/oracle/golden`, whose README explains how they were recorded.
+//! Random values are replaced with placeholders on both sides. The test fails on any difference
+//! that is not in [`KNOWN_DIFFERENCES`], and on any entry there that no longer applies. Stored
+//! values are tested in `fp-keyspace/tests/golden.rs`.
 
 mod discovery;
 mod keys;
-mod normal;
+mod normalize;
 mod objects;
 mod openapi;
 
@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use it::{PATIENCE, Server};
+use it::{Server, TIMEOUT};
 use serde_json::{Value, json};
 
-use normal::Words;
+use normalize::Normalizer;
 
-/// The clusters of the facts, in the order of their digits in `discovery.txt`.
+/// The recorded clusters. `discovery.txt` refers to them by index.
 const CLUSTERS: [&str; 7] = [
     "root",
     "root:acme",
@@ -31,24 +31,25 @@ const CLUSTERS: [&str; 7] = [
     "system:system-crds",
 ];
 
-const CLAIMS: &str = "permission claims are not built yet";
-const CEL: &str = "CEL rules are not built yet: our schema of gadgets is made without its rule";
-const ISSUER: &str = "the OpenAPI documents of issuer discovery are not built";
-const HEALTH: &str = "a check of a part that Go's server alone has";
+const CLAIMS: &str = "permission claims are not implemented yet";
+const CEL: &str = "this test creates the gadgets schema without its CEL rule";
+const ISSUER: &str = "the OpenAPI documents for issuer discovery are not implemented";
+const HEALTH: &str = "a health check for a component that only one of the servers has";
 const RACE: &str =
-    "there Go kcp's workspace was ready before it was seen initializing; team-a's was not";
-const DEFINITIONS: &str = "Go kcp has this group in OpenAPI v2 alone, to which kubectl falls back";
-const WORDS: &str = "the dependency that ships Kubernetes' texts has other words here";
-const LEASE: &str = "departure on purpose: our process needs no Lease (ARCHITECTURE.md)";
+    "in the recording, acme (unlike team-a) became ready before Go kcp saw it initializing";
+const DEFINITIONS: &str = "Go kcp only has this group in OpenAPI v2, which kubectl falls back to";
+const WORDING: &str = "the k8s-openapi crate has a different description";
+const LEASE: &str = "intentional: Ferroplane does not write a per-process Lease (ARCHITECTURE.md)";
 
-/// How a difference begins, what it has after a `*`, and why it is there.
-const DIFFERENT: [(&str, &str); 31] = [
+/// Pairs of pattern and reason. A pattern is a prefix, optionally followed by `*` and a required
+/// substring.
+const KNOWN_DIFFERENCES: [(&str, &str); 31] = [
     ("openapi + * apis/apiextensions.k8s.io", DEFINITIONS),
     ("openapi + path /apis/apiextensions.k8s.io/", DEFINITIONS),
     ("openapi - * .well-known/openid-configuration", ISSUER),
     ("openapi - path /.well-known/openid-configuration/", ISSUER),
     ("openapi - * openid/v1/jwks", ISSUER),
-    ("description * io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent", WORDS),
+    ("description * io.k8s.apimachinery.pkg.apis.meta.v1.WatchEvent", WORDING),
     ("openapi v2 - path /.well-known/openid-configuration/", ISSUER),
     ("openapi v2 - path /openid/v1/jwks/", ISSUER),
     ("openapi - path /openid/v1/jwks/", ISSUER),
@@ -77,73 +78,83 @@ const DIFFERENT: [(&str, &str); 31] = [
 ];
 
 #[test]
-fn a_new_server_is_as_go_kcps() {
+fn new_server_matches_go_kcp() {
     let mut server = Server::start();
-    let words = set_up(&server);
-    let deadline = Instant::now() + PATIENCE;
-    // Controllers may still be at work: what is still different when patience ends is different.
+    let normalizer = set_up(&server);
+    let deadline = Instant::now() + TIMEOUT;
+    // Controllers may still be working, so retry until the deadline.
     let mut found = loop {
-        let found = differences(&server, &words);
+        let found = differences(&server, &normalizer);
         if found.iter().all(|d| reason(d).is_some()) || Instant::now() > deadline {
             break found;
         }
         std::thread::sleep(std::time::Duration::from_millis(200));
     };
     server.stop();
-    found.extend(keys::differences(&server.root.join("ferroplane.db"), &words));
+    found.extend(keys::differences(&server.root.join("ferroplane.db"), &normalizer));
 
     let unknown: Vec<&str> =
         found.iter().filter(|d| reason(d).is_none()).map(String::as_str).collect();
-    assert!(unknown.is_empty(), "{} differ:\n{}", unknown.len(), unknown.join("\n"));
-    let unused = DIFFERENT.iter().filter(|(row, _)| !found.iter().any(|d| is_of(row, d)));
-    let unused: Vec<&str> = unused.map(|(row, _)| *row).collect();
-    assert!(unused.is_empty(), "these rows differ no longer:\n{}", unused.join("\n"));
+    assert!(
+        unknown.is_empty(),
+        "{} unexpected differences:\n{}",
+        unknown.len(),
+        unknown.join("\n")
+    );
+    let unused = KNOWN_DIFFERENCES
+        .iter()
+        .filter(|(pattern, _)| !found.iter().any(|d| matches_pattern(pattern, d)));
+    let unused: Vec<&str> = unused.map(|(pattern, _)| *pattern).collect();
+    assert!(unused.is_empty(), "these known differences no longer occur:\n{}", unused.join("\n"));
 }
 
 fn reason(difference: &str) -> Option<&'static str> {
-    DIFFERENT.iter().find(|(row, _)| is_of(row, difference)).map(|(_, why)| *why)
+    KNOWN_DIFFERENCES
+        .iter()
+        .find(|(pattern, _)| matches_pattern(pattern, difference))
+        .map(|(_, message)| *message)
 }
 
-fn is_of(row: &str, difference: &str) -> bool {
-    let (head, part) = row.split_once('*').unwrap_or((row, ""));
+fn matches_pattern(pattern: &str, difference: &str) -> bool {
+    let (head, part) = pattern.split_once('*').unwrap_or((pattern, ""));
     difference.starts_with(head) && difference.contains(part)
 }
 
-fn differences(server: &Server, words: &Words) -> Vec<String> {
-    let mut out = discovery::differences(server, words);
+fn differences(server: &Server, normalizer: &Normalizer) -> Vec<String> {
+    let mut out = discovery::differences(server, normalizer);
     out.extend(openapi::differences(server));
-    out.extend(objects::differences(server, words));
+    out.extend(objects::differences(server, normalizer));
     out
 }
 
-/// A file of facts.
-fn facts(name: &str) -> String {
+fn read_golden_file(name: &str) -> String {
     let path: PathBuf = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/golden").join(name);
     std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
-/// Lines of one side only; equal lines are counted.
-fn lines_differ(what: &str, ours: Vec<String>, theirs: Vec<String>) -> Vec<String> {
+/// Diffs two lists of lines, ignoring their order but not their counts.
+fn diff_lines(what: &str, actual: Vec<String>, expected: Vec<String>) -> Vec<String> {
     let mut balance: BTreeMap<String, i32> = BTreeMap::new();
-    ours.into_iter().for_each(|line| *balance.entry(line).or_default() += 1);
-    theirs.into_iter().for_each(|line| *balance.entry(line).or_default() -= 1);
-    let of = |(line, n): (String, i32)| match n {
+    actual.into_iter().for_each(|line| *balance.entry(line).or_default() += 1);
+    expected.into_iter().for_each(|line| *balance.entry(line).or_default() -= 1);
+    let describe = |(line, n): (String, i32)| match n {
         0 => None,
         1.. => Some(format!("{what} + {line}")),
         _ => Some(format!("{what} - {line}")),
     };
-    balance.into_iter().filter_map(of).collect()
+    balance.into_iter().filter_map(describe).collect()
 }
 
-/// A GET as a master, who sees all clusters.
+/// Sends a GET request as `shard-admin`, who can read all clusters.
 fn get(server: &Server, cluster: &str, path: &str) -> Value {
-    let answer = server.master("GET", &format!("/clusters/{cluster}{path}"), &Value::Null);
-    assert_eq!(answer.code, 200, "{cluster} {path}: {}", answer.text());
-    answer.json()
+    let response = server.shard_admin("GET", &format!("/clusters/{cluster}{path}"), &Value::Null);
+    assert_eq!(response.code, 200, "{cluster} {path}: {}", response.text());
+    response.json()
 }
 
-/// The workspaces of the facts with what is in them. Answers the words for what is random here.
-fn set_up(server: &Server) -> Words {
+/// Recreates the recorded workspaces and objects. Returns a normalizer for this server's random
+/// values.
+fn set_up(server: &Server) -> Normalizer {
     let file = server.root.with_extension("yaml");
     let acme = json!({
         "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": "acme"},
@@ -151,7 +162,7 @@ fn set_up(server: &Server) -> Words {
     });
     std::fs::write(&file, acme.to_string()).expect("write a file");
     server.kubectl_ok(&["apply", "-f", file.to_str().expect("a path")]);
-    let acme = ready(server, "root", "acme");
+    let acme = wait_until_ready(server, "root", "acme");
     let workspaces = "/apis/tenancy.kcp.io/v1alpha1/workspaces";
     let team = json!({
         "metadata": {"name": "team-a"}, "spec": {"type": {"name": "universal", "path": "root"}},
@@ -161,24 +172,24 @@ fn set_up(server: &Server) -> Words {
         let version = if parts[1] == "api" { parts[2].into() } else { parts[2..4].join("/") };
         body["apiVersion"] = version.into();
         body["kind"] = kind.into();
-        let answer = server.admin("POST", &format!("/clusters/{cluster}{path}"), &body);
-        assert_eq!(answer.code, 201, "{path}: {}", answer.text());
+        let response = server.admin("POST", &format!("/clusters/{cluster}{path}"), &body);
+        assert_eq!(response.code, 201, "{path}: {}", response.text());
     };
     create("root:acme", workspaces, "Workspace", team);
-    let team = ready(server, "root:acme", "team-a");
-    for (path, kind, body) in objects::exported() {
+    let team = wait_until_ready(server, "root:acme", "team-a");
+    for (path, kind, body) in objects::provider_objects() {
         create("root:acme", path, kind, body);
     }
-    for (path, kind, body) in objects::of_team() {
+    for (path, kind, body) in objects::team_objects() {
         create("root:acme:team-a", path, kind, body);
     }
     let mut label = String::new();
-    server.until("the APIs are served", || {
+    server.wait_until("the APIs are served", || {
         let binding = get(server, &team, "/apis/apis.kcp.io/v1alpha2/apibindings/gadgets");
         label = binding["metadata"]["labels"]["internal.apis.kcp.io/export"].as_str()?.to_owned();
         let served = |path: &str| {
             let path = format!("/clusters/{team}{path}");
-            server.master("GET", &path, &Value::Null).code == 200
+            server.shard_admin("GET", &path, &Value::Null).code == 200
         };
         let bound = binding["status"]["phase"] == "Bound";
         (bound && objects::CUSTOM.iter().all(|(path, ..)| served(path))).then_some(())
@@ -187,7 +198,7 @@ fn set_up(server: &Server) -> Words {
         let spec: Value = serde_json::from_str(spec).expect("a constant");
         create("root:acme:team-a", path, kind, json!({"metadata": {"name": name}, "spec": spec}));
     }
-    Words::new([
+    Normalizer::new([
         (acme, "<root:acme>"),
         (team, "<root:acme:team-a>"),
         (label, "<gadgets>"),
@@ -195,10 +206,10 @@ fn set_up(server: &Server) -> Words {
     ])
 }
 
-/// The logical cluster of a workspace, once it is ready.
-fn ready(server: &Server, parent: &str, name: &str) -> String {
+/// Waits until a workspace is ready and returns its logical cluster name.
+fn wait_until_ready(server: &Server, parent: &str, name: &str) -> String {
     let path = format!("/clusters/{parent}/apis/tenancy.kcp.io/v1alpha1/workspaces/{name}");
-    server.until("a workspace is Ready", || {
+    server.wait_until("a workspace is Ready", || {
         let workspace = server.admin("GET", &path, &Value::Null).json();
         let ready = workspace["status"]["phase"] == "Ready";
         ready.then(|| workspace["spec"]["cluster"].as_str().expect("a cluster").to_owned())

@@ -1,6 +1,6 @@
-//! Helm, versions 3 and 4, with a chart of ours: definitions, their objects, RBAC, hooks.
+//! Tests Helm 3 and 4 with a chart that contains CRDs, custom resources, RBAC and hooks.
 //!
-//! The transcripts have the form of `transcript.rs`.
+//! See `transcript.rs` for the format of the transcripts.
 
 use expect_test::expect_file;
 use it::{Server, tool};
@@ -8,7 +8,7 @@ use it::{Server, tool};
 use super::transcript;
 
 #[test]
-fn three() {
+fn helm_3_matches_transcript() {
     let helm = tool("helm3").display().to_string();
     transcript::check(
         &Server::start(),
@@ -18,7 +18,7 @@ fn three() {
 }
 
 #[test]
-fn four() {
+fn helm_4_matches_transcript() {
     let helm = tool("helm4").display().to_string();
     transcript::check(
         &Server::start(),

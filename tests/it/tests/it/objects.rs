@@ -1,4 +1,4 @@
-//! An API author's day: a CRD, its objects, apply, patch, scale, tables, conflicts.
+//! Tests everyday operations on objects: CRDs, apply, patch, scale, tables and conflicts.
 
 use it::Server;
 use serde_json::{Value, json};
@@ -22,18 +22,18 @@ const CRD: &str = r#"{
 const LAMP: &str = r#"{"apiVersion": "home.example.dev/v1", "kind": "Lamp",
  "metadata": {"name": "desk", "namespace": "default"}, "spec": {"watts": 40}}"#;
 
-fn file(dir: &tempfile::TempDir, name: &str, text: &str) -> String {
+fn write_file(dir: &tempfile::TempDir, name: &str, text: &str) -> String {
     let path = dir.path().join(name);
     std::fs::write(&path, text).expect("write a file");
     path.display().to_string()
 }
 
 #[test]
-fn a_crd_and_its_objects() {
+fn kubectl_manages_a_crd_and_its_objects() {
     let server = Server::start();
     server.kubectl_ok(&["create", "workspace", "acme", "--enter"]);
-    let dir = tempfile::tempdir().expect("make a folder");
-    let (crd, lamp) = (file(&dir, "crd.json", CRD), file(&dir, "lamp.json", LAMP));
+    let dir = tempfile::tempdir().expect("create a directory");
+    let (crd, lamp) = (write_file(&dir, "crd.json", CRD), write_file(&dir, "lamp.json", LAMP));
     server.kubectl_ok(&["apply", "-f", &crd]);
     server.kubectl_ok(&[
         "wait",
@@ -72,39 +72,42 @@ fn a_crd_and_its_objects() {
         "-p",
         r#"[{"op":"replace","path":"/spec/watts","value":5}]"#,
     ]);
-    let bad = file(&dir, "bad.json", &LAMP.replace("40", "400").replace("desk", "bad"));
-    let (told, code) = server.kubectl(&["create", "-f", &bad]);
+    let bad = write_file(&dir, "bad.json", &LAMP.replace("40", "400").replace("desk", "bad"));
+    let (output, code) = server.kubectl(&["create", "-f", &bad]);
     let want = "The Lamp \"bad\" is invalid: spec.watts: Invalid value: 400: spec.watts in body should be less than or equal to 100\n";
-    assert_eq!((told.as_str(), code), (want, 1));
-    let unknown =
-        file(&dir, "unknown.json", &LAMP.replace("\"watts\": 40", "\"watts\": 40, \"shade\": 1"));
-    let (told, code) = server.kubectl(&["replace", "-f", &unknown]);
+    assert_eq!((output.as_str(), code), (want, 1));
+    let unknown = write_file(
+        &dir,
+        "unknown.json",
+        &LAMP.replace("\"watts\": 40", "\"watts\": 40, \"shade\": 1"),
+    );
+    let (output, code) = server.kubectl(&["replace", "-f", &unknown]);
     assert_eq!(code, 1);
-    assert!(told.contains("strict decoding error: unknown field \"spec.shade\""), "{told}");
+    assert!(output.contains("strict decoding error: unknown field \"spec.shade\""), "{output}");
     server.kubectl_ok(&["delete", "crd", "lamps.home.example.dev"]);
-    // kubectl keeps what it has discovered until it looks again.
+    // Refresh kubectl's discovery cache.
     server.kubectl_ok(&["api-resources"]);
-    let (told, _) = server.kubectl(&["get", "lamps"]);
-    assert_eq!(told, "error: the server doesn't have a resource type \"lamps\"\n");
+    let (output, _) = server.kubectl(&["get", "lamps"]);
+    assert_eq!(output, "error: the server doesn't have a resource type \"lamps\"\n");
 }
 
 #[test]
 fn conflicts_and_preconditions() {
     let server = Server::start();
     let path = "/clusters/root/api/v1/namespaces/default/configmaps";
-    let made =
+    let created =
         server.admin("POST", path, &json!({"metadata": {"name": "c"}, "data": {"a": "1"}})).json();
-    let mut newer = made.clone();
+    let mut newer = created.clone();
     newer["data"]["a"] = "2".into();
     assert_eq!(server.admin("PUT", &format!("{path}/c"), &newer).code, 200);
     let stale = server.admin("PUT", &format!("{path}/c"), &newer);
     assert_eq!(
-        stale.refusal(),
+        stale.error_summary(),
         "409 Conflict: Operation cannot be fulfilled on configmaps \"c\": the object has been modified; \
          please apply your changes to the latest version and try again"
     );
     let again = server.admin("POST", path, &json!({"metadata": {"name": "c"}}));
-    assert_eq!(again.refusal(), "409 AlreadyExists: configmaps \"c\" already exists");
+    assert_eq!(again.error_summary(), "409 AlreadyExists: configmaps \"c\" already exists");
     let wrong = json!({"preconditions": {"uid": "00000000-0000-0000-0000-000000000000"}});
     assert_eq!(server.admin("DELETE", &format!("{path}/c"), &wrong).code, 409);
     assert_eq!(server.admin("DELETE", &format!("{path}/c"), &Value::Null).code, 200);
@@ -112,28 +115,28 @@ fn conflicts_and_preconditions() {
 }
 
 #[test]
-fn secrets_are_kept_as_kubernetes_keeps_them() {
+fn secrets_are_defaulted_as_in_kubernetes() {
     let server = Server::start();
     let path = "/clusters/root/api/v1/namespaces/default/secrets";
-    let made = server
+    let created = server
         .admin("POST", path, &json!({"metadata": {"generateName": "s-"}, "stringData": {"p": "x"}}))
         .json();
-    assert_eq!((&made["data"]["p"], &made["type"]), (&json!("eA=="), &json!("Opaque")));
-    assert!(made.get("stringData").is_none());
+    assert_eq!((&created["data"]["p"], &created["type"]), (&json!("eA=="), &json!("Opaque")));
+    assert!(created.get("stringData").is_none());
     assert!(
-        made["metadata"]["name"].as_str().is_some_and(|n| n.starts_with("s-") && n.len() == 7),
-        "{made}"
+        created["metadata"]["name"].as_str().is_some_and(|n| n.starts_with("s-") && n.len() == 7),
+        "{created}"
     );
 }
 
 #[test]
-fn unbuilt_parts_say_so() {
+fn unimplemented_features_return_501() {
     let server = Server::start();
-    let lists =
+    let webhooks =
         "/clusters/root/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations";
-    assert_eq!(server.admin("GET", lists, &Value::Null).code, 200);
-    let refused = server.admin("POST", lists, &json!({"metadata": {"name": "x"}}));
-    assert_eq!(refused.code, 501, "{}", refused.text());
+    assert_eq!(server.admin("GET", webhooks, &Value::Null).code, 200);
+    let rejected = server.admin("POST", webhooks, &json!({"metadata": {"name": "x"}}));
+    assert_eq!(rejected.code, 501, "{}", rejected.text());
     let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": "x"}});
     assert_eq!(
         server
@@ -142,7 +145,7 @@ fn unbuilt_parts_say_so() {
         501
     );
     assert_eq!(
-        server.master("GET", "/services/apiexport/root/x/clusters/*/api", &Value::Null).code,
+        server.shard_admin("GET", "/services/apiexport/root/x/clusters/*/api", &Value::Null).code,
         501
     );
 }

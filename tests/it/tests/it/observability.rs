@@ -1,4 +1,4 @@
-//! Request logs, metrics, traces and profiles.
+//! Tests request logs, metrics, traces and profiles.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -6,17 +6,17 @@ use std::process::{Command, Stdio};
 use it::{Files, Server, tool};
 use serde_json::Value;
 
-const MAPS: &str = "api/v1/namespaces/default/configmaps";
+const CONFIG_MAPS: &str = "api/v1/namespaces/default/configmaps";
 
 fn has_line(text: &str, parts: &[&str]) -> bool {
     text.lines().any(|line| parts.iter().all(|part| line.contains(part)))
 }
 
 #[test]
-fn failed_requests_are_logged_and_at_level_three_all() {
+fn logs_only_failed_requests_below_verbosity_three() {
     for (level, logs_all) in [("-v=2", false), ("-v=3", true)] {
         let mut server = Server::start_with(&[level]);
-        let path = format!("/clusters/root/{MAPS}");
+        let path = format!("/clusters/root/{CONFIG_MAPS}");
         server.send("GET", &path, None, &[("Audit-ID", "mine")], b"");
         server.admin("GET", &path, &Value::Null);
         server.stop();
@@ -29,19 +29,19 @@ fn failed_requests_are_logged_and_at_level_three_all() {
 }
 
 #[test]
-fn metrics_have_no_names_that_clients_choose() {
+fn metrics_contain_no_client_supplied_names() {
     let server = Server::start();
-    let cluster = server.workspace("chosen");
+    let cluster = server.create_workspace("chosen");
     for path in [
-        MAPS,
+        CONFIG_MAPS,
         "chosen",
         "apis/chosen/v1/chosen",
         "api/chosen/secrets",
-        &format!("{MAPS}/chosen/chosen"),
+        &format!("{CONFIG_MAPS}/chosen/chosen"),
     ] {
         server.admin("GET", &format!("/clusters/root:chosen/{path}?dryRun=chosen"), &Value::Null);
     }
-    let metrics = server.master("GET", "/metrics", &Value::Null).text();
+    let metrics = server.shard_admin("GET", "/metrics", &Value::Null).text();
     assert!(!metrics.contains("chosen") && !metrics.contains(&cluster), "{metrics}");
     assert!(has_line(
         &metrics,
@@ -71,7 +71,7 @@ fn spans_reach_a_collector() {
     let body = br#"{"metadata": {"name": "a"}}"#;
     server.send(
         "POST",
-        &format!("/clusters/root/{MAPS}"),
+        &format!("/clusters/root/{CONFIG_MAPS}"),
         Some(&server.token("kcp-admin")),
         &headers,
         body,
@@ -100,9 +100,9 @@ fn spans_reach_a_collector() {
 fn pprof_reads_the_profiles() {
     let server = Server::start_with(&["--profiling"]);
     let top = |profile: &str| {
-        let answer = server.master("GET", &format!("/debug/pprof/{profile}"), &Value::Null);
+        let response = server.shard_admin("GET", &format!("/debug/pprof/{profile}"), &Value::Null);
         let file = server.root.join("profile");
-        std::fs::write(&file, answer.body).expect("write the profile");
+        std::fs::write(&file, response.body).expect("write the profile");
         let output = Command::new(tool("pprof")).arg("-top").arg(file).output().expect("run pprof");
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
@@ -121,5 +121,5 @@ fn pprof_reads_the_profiles() {
     });
     assert!(cpu.contains("fp_http::"), "{cpu}");
     assert_eq!(server.get("/debug/pprof/heap").unwrap().code, 403);
-    assert_eq!(Server::start().master("GET", "/debug/pprof/heap", &Value::Null).code, 404);
+    assert_eq!(Server::start().shard_admin("GET", "/debug/pprof/heap", &Value::Null).code, 404);
 }

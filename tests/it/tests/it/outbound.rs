@@ -1,6 +1,6 @@
-//! The server calls users' webhooks only where it may.
+//! Tests that the server only calls user-defined webhooks in allowed networks.
 //!
-//! The test runs itself again in a network namespace that owns the addresses, so that nothing
+//! The test re-executes itself in a network namespace that owns the target addresses, so no traffic
 //! leaves the machine.
 
 use std::io::Write;
@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex};
 use it::Server;
 use serde_json::{Value, json};
 
-/// Set in the namespace.
-const INSIDE: &str = "IT_OUTBOUND_NAMESPACE";
+/// The environment variable that marks the re-executed process.
+const IN_NAMESPACE_VAR: &str = "IT_OUTBOUND_NAMESPACE";
 const ADDRESSES: [&str; 7] = [
     "10.1.2.3",
     "172.16.0.1",
@@ -27,8 +27,8 @@ const LAMPS: &str = "/clusters/root/apis/example.com";
 
 #[test]
 fn webhooks_in_internal_networks_are_not_called() {
-    if std::env::var_os(INSIDE).is_some() {
-        return in_namespace();
+    if std::env::var_os(IN_NAMESPACE_VAR).is_some() {
+        return run_in_namespace();
     }
     let unshare = || {
         let mut command = Command::new("unshare");
@@ -38,28 +38,28 @@ fn webhooks_in_internal_networks_are_not_called() {
         }
         command
     };
-    let possible = unshare().args(["ip", "link", "set", "lo", "up"]).output();
-    if !possible.as_ref().is_ok_and(|output| output.status.success()) {
-        // Not by a macro, whose text the test runner keeps back when a test passes.
-        let told = format!("outbound: NOT RUN: no network namespace with ip: {possible:?}\n");
-        let _ = std::io::stderr().write_all(told.as_bytes());
+    let probe = unshare().args(["ip", "link", "set", "lo", "up"]).output();
+    if !probe.as_ref().is_ok_and(|output| output.status.success()) {
+        // Avoid `eprintln!`, because the test runner hides its output for passing tests.
+        let message = format!("outbound: NOT RUN: cannot set up a network namespace: {probe:?}\n");
+        let _ = std::io::stderr().write_all(message.as_bytes());
         return;
     }
     let add = ADDRESSES.map(|address| format!("ip address add {address} dev lo && "));
     let script = format!("ip link set lo up && {} exec \"$0\" \"$@\"", add.concat());
-    let test = std::env::current_exe().expect("this program");
+    let test = std::env::current_exe().expect("find the test binary");
     let output = unshare()
         .args(["sh", "-c", &script])
         .arg(test)
         .args(["--exact", "it::outbound::webhooks_in_internal_networks_are_not_called"])
-        .env(INSIDE, "1")
+        .env(IN_NAMESPACE_VAR, "1")
         .output()
         .expect("run the test again");
-    let told = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && told.contains("1 passed"), "{output:?}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && stdout.contains("1 passed"), "{output:?}");
 }
 
-fn in_namespace() {
+fn run_in_namespace() {
     let listener = TcpListener::bind("[::]:0").expect("listen");
     let port = listener.local_addr().expect("an address").port();
     let called: Arc<Mutex<Vec<IpAddr>>> = Arc::default();
@@ -67,7 +67,7 @@ fn in_namespace() {
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let address = stream.local_addr().expect("an address").ip().to_canonical();
-            calls.lock().expect("the calls").push(address);
+            calls.lock().expect("lock the call list").push(address);
         }
     });
     let loopback = ["127.0.0.1", "::1", "localhost", "::ffff:127.0.0.1"];
@@ -80,32 +80,33 @@ fn in_namespace() {
             ],
             vec!["10.1.2.3", "fd00::1"],
         ),
-        // A server on a laptop.
+        // A local development server may call loopback addresses.
         (vec![], vec!["127.0.0.1", "::1", "127.0.0.1"]),
     ] {
         let server = Server::start_with(&flags);
-        make_lamp(&server);
+        create_lamp(&server);
         for host in ADDRESSES.iter().chain(&loopback) {
             let url = match host.contains(':') {
                 true => format!("https://[{host}]:{port}/"),
                 false => format!("https://{host}:{port}/"),
             };
-            let told = convert(&server, &url);
+            let message = conversion_error(&server, &url);
             let hidden = format!("call {url}: failed; the reason is in the server's log");
-            assert!(told.ends_with(&hidden), "{flags:?} {host}: {told}");
+            assert!(message.ends_with(&hidden), "{flags:?} {host}: {message}");
         }
-        let mut called: Vec<String> = std::mem::take(&mut *called.lock().expect("the calls"))
-            .iter()
-            .map(IpAddr::to_string)
-            .collect();
-        // `localhost` is either of two.
+        let mut called: Vec<String> =
+            std::mem::take(&mut *called.lock().expect("lock the call list"))
+                .iter()
+                .map(IpAddr::to_string)
+                .collect();
+        // `localhost` may resolve to either loopback address.
         called.dedup();
         assert_eq!(called, want, "{flags:?}: {}", server.log());
     }
 }
 
-/// A custom resource of two versions, and one object of the first.
-fn make_lamp(server: &Server) {
+/// Creates a CRD with two versions, and one object in the first version.
+fn create_lamp(server: &Server) {
     let version = |name: &str, storage: bool| {
         json!({
             "name": name, "served": true, "storage": storage,
@@ -120,16 +121,17 @@ fn make_lamp(server: &Server) {
             "versions": [version("v1", true), version("v2", false)],
         },
     });
-    let made = server.admin("POST", CRDS, &crd);
-    assert_eq!(made.code, 201, "{}", made.text());
+    let created = server.admin("POST", CRDS, &crd);
+    assert_eq!(created.code, 201, "{}", created.text());
     let lamp = json!({"apiVersion": "example.com/v1", "kind": "Lamp", "metadata": {"name": "one"}});
-    server.until("lamps are served", || {
+    server.wait_until("lamps are served", || {
         (server.admin("POST", &format!("{LAMPS}/v1/lamps"), &lamp).code == 201).then_some(())
     });
 }
 
-/// What a user is told whose object is to be converted by the webhook at `url`.
-fn convert(server: &Server, url: &str) -> String {
+/// Triggers a conversion through the webhook at `url`, and returns the error message that the user
+/// sees.
+fn conversion_error(server: &Server, url: &str) -> String {
     let conversion = json!({
         "strategy": "Webhook",
         "webhook": {"clientConfig": {"url": url}, "conversionReviewVersions": ["v1"]},

@@ -1,4 +1,4 @@
-//! Paths beside resources: issuer discovery, status pages, and what is not built.
+//! Tests non-resource paths, such as issuer discovery and status pages, and unknown kinds.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,7 +10,7 @@ const CONFIGURATION: &str = "/.well-known/openid-configuration";
 const KEYS: &str = "/openid/v1/jwks";
 
 #[test]
-fn the_issuer_is_discovered() {
+fn serves_issuer_discovery() {
     let mut server = Server::start();
     let address = server.url.trim_start_matches("https://").to_owned();
     let configuration =
@@ -34,48 +34,49 @@ fn the_issuer_is_discovered() {
         URL_SAFE_NO_PAD.decode(text).expect("base64")
     };
     assert_eq!([bytes("x").len(), bytes("y").len(), bytes("kid").len()], [32, 32, 32]);
-    // Whom RBAC does not let is refused: masters alone read the path outside of every cluster.
+    // Outside a cluster, only `system:masters` may read this path.
     assert_eq!(server.admin("GET", KEYS, &Value::Null).code, 403);
-    assert_eq!(server.master("GET", KEYS, &Value::Null).json(), keys);
-    // The key stays.
+    assert_eq!(server.shard_admin("GET", KEYS, &Value::Null).json(), keys);
+    // The key survives a restart.
     server.stop();
-    let again = Server::start_in(&server.root, &[]).expect("start again");
-    assert_eq!(again.master("GET", KEYS, &Value::Null).json(), keys);
+    let restarted = Server::start_in(&server.root, &[]).expect("restart the server");
+    assert_eq!(restarted.shard_admin("GET", KEYS, &Value::Null).json(), keys);
 }
 
 #[test]
-fn status_pages() {
+fn serves_status_pages() {
     let server = Server::start();
-    let statusz = server.master("GET", "/statusz", &Value::Null);
+    let statusz = server.shard_admin("GET", "/statusz", &Value::Null);
     assert_eq!(statusz.code, 406, "{}", statusz.text());
     let token = server.token("shard-admin");
-    let text = server.request("GET", "/statusz", Some(&token), &[], b"").expect("an answer").text();
+    let text =
+        server.request("GET", "/statusz", Some(&token), &[], b"").expect("a response").text();
     let paths = text.lines().find(|l| l.starts_with("Paths: ")).expect("a line of paths");
     assert_eq!(paths, "Paths: /healthz /livez /metrics /readyz /statusz /version");
-    let slis = server.master("GET", "/metrics/slis", &Value::Null).text();
+    let slis = server.shard_admin("GET", "/metrics/slis", &Value::Null).text();
     assert!(slis.contains("kubernetes_healthcheck{name=\"ping\",type=\"readyz\"} 1\n"), "{slis}");
-    assert_eq!(server.master("GET", "/flagz", &Value::Null).code, 404);
+    assert_eq!(server.shard_admin("GET", "/flagz", &Value::Null).code, 404);
 }
 
 #[test]
-fn kubectl_of_an_unknown_kind() {
+fn kubectl_reports_an_unknown_kind() {
     let server = Server::start();
-    let dir = tempfile::tempdir().expect("make a folder");
+    let dir = tempfile::tempdir().expect("create a directory");
     let path = dir.path().join("thing.json");
     let thing =
         json!({"apiVersion": "nope.example.dev/v1", "kind": "Thing", "metadata": {"name": "x"}});
     std::fs::write(&path, thing.to_string()).expect("write a file");
     let path = path.display().to_string();
-    let (told, code) = server.kubectl(&["create", "-f", &path]);
+    let (output, code) = server.kubectl(&["create", "-f", &path]);
     assert_eq!(code, 1);
     expect![[r#"
         error: resource mapping not found for name: "x" namespace: "" from "thing.json": no matches for kind "Thing" in version "nope.example.dev/v1"
         ensure CRDs are installed first
-    "#]].assert_eq(&told.replace(&path, "thing.json"));
-    let (told, code) = server.kubectl(&["create", "--validate=false", "-f", &path]);
+    "#]].assert_eq(&output.replace(&path, "thing.json"));
+    let (output, code) = server.kubectl(&["create", "--validate=false", "-f", &path]);
     assert_eq!(code, 1);
     expect![[r#"
         error: resource mapping not found for name: "x" namespace: "" from "thing.json": no matches for kind "Thing" in version "nope.example.dev/v1"
         ensure CRDs are installed first
-    "#]].assert_eq(&told.replace(&path, "thing.json"));
+    "#]].assert_eq(&output.replace(&path, "thing.json"));
 }

@@ -1,34 +1,35 @@
-//! `start` on PostgreSQL: what only that store has. The rest of the tests run on it with
-//! STORE=postgres.
+//! Tests behaviour that is specific to the PostgreSQL store. Set `STORE=postgres` to run other
+//! tests on PostgreSQL too.
 
 use std::path::Path;
 use std::process::Command;
 
-use it::{Server, program};
+use it::{Server, binary};
 use serde_json::{Value, json};
 use test_servers::postgres;
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
-fn on(url: &str, root: &Path) -> Server {
+fn start_server(url: &str, root: &Path) -> Server {
     Server::start_in(root, &[&format!("--etcd-servers={url}")]).expect("start the server")
 }
 
-/// Both make the database, the table and the content of root, and both see what either writes.
+/// Both servers race to create the database and table and to bootstrap root. Afterwards they see
+/// each other's writes.
 #[test]
-fn two_servers_start_at_once_on_an_empty_database() {
+fn two_servers_start_concurrently_on_an_empty_database() {
     let url = postgres::fresh_database();
-    let dir = tempfile::tempdir().expect("make a folder");
+    let dir = tempfile::tempdir().expect("create a directory");
     let roots = ["a", "b"].map(|name| dir.path().join(name));
     let [one, two] = std::thread::scope(|scope| {
-        let starts = roots.each_ref().map(|root| scope.spawn(|| on(&url, root)));
-        starts.map(|start| start.join().expect("it starts"))
+        let starts = roots.each_ref().map(|root| scope.spawn(|| start_server(&url, root)));
+        starts.map(|start| start.join().expect("start the server"))
     });
     for (writer, reader) in [(&one, &two), (&two, &one)] {
         let name = format!("of-{}", writer.port());
-        let made = writer.admin("POST", CONFIGMAPS, &json!({"metadata": {"name": name}}));
-        assert_eq!(made.code, 201, "{}", made.text());
-        // Never stale: a read without a version asks the store what is newest.
+        let created = writer.admin("POST", CONFIGMAPS, &json!({"metadata": {"name": name}}));
+        assert_eq!(created.code, 201, "{}", created.text());
+        // A read without a resourceVersion checks the store's head, so it is never stale.
         let read = reader.admin("GET", &format!("{CONFIGMAPS}/{name}"), &Value::Null);
         assert_eq!(read.code, 200, "{}", read.text());
     }
@@ -36,8 +37,8 @@ fn two_servers_start_at_once_on_an_empty_database() {
 
 #[test]
 fn the_root_directory_holds_no_objects() {
-    let dir = tempfile::tempdir().expect("make a folder");
-    let mut server = on(&postgres::fresh_database(), &dir.path().join("root"));
+    let dir = tempfile::tempdir().expect("create a directory");
+    let mut server = start_server(&postgres::fresh_database(), &dir.path().join("root"));
     assert_eq!(server.admin("GET", CONFIGMAPS, &Value::Null).code, 200);
     let files = std::fs::read_dir(&server.root).expect("read the root").flatten();
     let mut names: Vec<_> =
@@ -47,9 +48,8 @@ fn the_root_directory_holds_no_objects() {
     server.stop();
 }
 
-/// What stands in the way is said in one line, without the password.
 #[test]
-fn refused_starts() {
+fn startup_errors_give_the_cause_but_not_the_password() {
     let good = postgres::fresh_database();
     let (_, rest) = good.split_once('@').expect("user@host");
     let cases = [
@@ -62,19 +62,19 @@ fn refused_starts() {
         (format!("{good}?colour=blue"), "unknown option `colour`"),
     ];
     for (url, expected) in cases {
-        let dir = tempfile::tempdir().expect("make a folder");
-        let output = Command::new(program())
+        let dir = tempfile::tempdir().expect("create a directory");
+        let output = Command::new(binary())
             .args(["start", "--bind-address=127.0.0.1", "--secure-port=0"])
             .arg("--experimental-bind-free-port")
             .arg(format!("--root-directory={}", dir.path().join("root").display()))
             .arg(format!("--etcd-servers={url}"))
             .output()
-            .expect("run the program");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert_ne!(output.status.code(), Some(0), "{said}");
-        assert!(said.contains(expected), "{expected}: {said}");
+            .expect("run the binary");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_ne!(output.status.code(), Some(0), "{stderr}");
+        assert!(stderr.contains(expected), "{expected}: {stderr}");
         for secret in ["wr0ng", postgres::PASSWORD, "s3%3A"] {
-            assert!(!said.contains(secret), "{said}");
+            assert!(!stderr.contains(secret), "{stderr}");
         }
     }
 }

@@ -1,12 +1,13 @@
-//! `ferroplane roll` before a real front: clients notice nothing, whatever stops it is finished or
-//! taken back, and what is asked wrongly is refused before anything is done.
+//! Tests `ferroplane roll` with a real front. Clients must not notice a roll, an interrupted roll
+//! must be completed or rolled back, and an invalid one must be rejected before it changes
+//! anything.
 
-mod cut_off;
 mod failures;
+mod fixture;
+mod interrupted;
 mod kcp;
 mod outage;
-mod refusals;
-mod rig;
+mod preconditions;
 mod store;
 mod supervised;
 
@@ -16,87 +17,91 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::front::poll;
-use rig::{Done, Rig};
+use fixture::{Fixture, StopOnDrop};
 
-/// Longer than a server of ours needs on a busy machine from the end of one leader to the next.
-/// Without a hand-over it takes a whole lease, which is 8 s.
+/// The longest acceptable time without a leader. It allows for a busy machine, but is shorter than
+/// the 8 s lease, so it detects a missing handover.
 const GAP_MILLIS_MAX: u64 = 5000;
 
-/// The seed's TestTheKcpFrontFlipsWithZeroFailedReadyzPolls and
-/// TestRollKcpLeavesNoControllerGapLongerThan5s, over whole rolls and with writers.
+/// Rolls twice while clients poll `/readyz` and write.
 #[test]
-fn rolls_fail_no_request_and_leave_no_gap() {
-    let rig = Rig::start();
-    let (events, code) = rig.roll(&[&rig.store_flag()]);
+fn rolls_without_failed_requests_or_a_controller_gap() {
+    let fixture = Fixture::start();
+    let (events, code) = fixture.roll(&[&fixture.store_flag()]);
     assert_eq!(code, 0, "{events:?}");
-    let (done, address) = (AtomicBool::new(false), rig.address());
+    let (done, address) = (AtomicBool::new(false), fixture.address());
     let (polled, written) = std::thread::scope(|scope| {
         let polls = scope.spawn(|| poll(&address, &done));
-        let writes = scope.spawn(|| rig.write("w", &done));
-        let running = Done(&done);
+        let writes = scope.spawn(|| fixture.write_until("w", &done));
+        let running = StopOnDrop(&done);
         for _ in 0..2 {
-            let (events, code) = rig.roll(&[]);
+            let (events, code) = fixture.roll(&[]);
             assert_eq!(code, 0, "{events:?}");
             let lease = events.iter().find(|e| e["step"] == "lease" && e["event"] == "found");
-            let after = lease.and_then(|e| e["after"].as_u64()).expect("who leads is told");
-            assert!(after < GAP_MILLIS_MAX, "{after} ms");
+            let gap_millis =
+                lease.and_then(|e| e["after"].as_u64()).expect("the roll reports the new leader");
+            assert!(gap_millis < GAP_MILLIS_MAX, "{gap_millis} ms");
         }
         std::thread::sleep(Duration::from_millis(200));
         drop(running);
-        (polls.join().expect("no panic"), writes.join().expect("no panic"))
+        (polls.join().expect("join the thread"), writes.join().expect("join the thread"))
     });
-    assert!(polled.0 > 20, "{} polls are too few to tell", polled.0);
-    assert_eq!(polled.1, [""; 0], "of {} polls", polled.0);
-    assert!(written.0 > 20, "{} writes are too few to tell", written.0);
-    assert_eq!(written.1, [""; 0], "of {} writes", written.0);
-    // Nothing that was acknowledged is lost, and no probe is left.
-    let maps =
-        rig.master("GET", "/clusters/root/api/v1/namespaces/default/configmaps", &Value::Null);
-    let names = maps["items"].as_array().map_or(0, |items| {
+    assert!(polled.0 > 20, "too few polls for a meaningful result: {}", polled.0);
+    assert_eq!(polled.1, [""; 0], "out of {} polls", polled.0);
+    assert!(written.0 > 20, "too few writes for a meaningful result: {}", written.0);
+    assert_eq!(written.1, [""; 0], "out of {} writes", written.0);
+    // All acknowledged writes are present, and the probe workspace has been cleaned up.
+    let maps = fixture.shard_admin(
+        "GET",
+        "/clusters/root/api/v1/namespaces/default/configmaps",
+        &Value::Null,
+    );
+    let n_stored = maps["items"].as_array().map_or(0, |items| {
         items
             .iter()
             .filter(|i| i["metadata"]["name"].as_str().is_some_and(|n| n.starts_with('w')))
             .count()
     });
-    assert_eq!(names, written.0);
-    assert_eq!(rig.workspaces(), [""; 0]);
+    assert_eq!(n_stored, written.0);
+    assert_eq!(fixture.workspaces(), [""; 0]);
 }
 
-/// The seed's TestTwoKcpSlotsOnPortZeroGetDistinctPortsAndTheShardURLIsTheFront and
-/// TestTwoKcpSlotsOnOneStoreServeTheSameWorkspaces.
 #[test]
-fn slots_get_distinct_ports_and_every_url_is_the_fronts() {
-    let rig = Rig::start();
-    let (events, code) = rig.roll(&[&rig.store_flag()]);
+fn slots_get_distinct_ports_but_advertise_the_front_url() {
+    let fixture = Fixture::start();
+    let (events, code) = fixture.roll(&[&fixture.store_flag()]);
     assert_eq!(code, 0, "{events:?}");
-    rig.workspace("kept");
-    // The old slot is held up at its end, so that both serve.
-    rig.pause("a");
-    rig.resume_later("a", Duration::from_secs(3));
-    let (events, code) = rig.roll(&["--no-wait"]);
+    fixture.create_workspace("kept");
+    // Delay the old slot's shutdown, so that both slots are running.
+    fixture.pause("a");
+    fixture.resume_later("a", Duration::from_secs(3));
+    let (events, code) = fixture.roll(&["--no-wait"]);
     assert_eq!(code, 0, "{events:?}");
-    let status = rig.status();
+    let status = fixture.status();
     let port =
         |slot: &str| status["slots"][slot]["address"].as_str().unwrap_or_default().to_owned();
     assert!(port("a") != port("b") && !port("a").is_empty(), "{status}");
-    assert_eq!(rig.workspaces(), ["kept"]);
-    let shard =
-        rig.master("GET", "/clusters/root/apis/core.kcp.io/v1alpha1/shards/root", &Value::Null);
-    let url = json!(format!("https://{}", rig.address()));
+    assert_eq!(fixture.workspaces(), ["kept"]);
+    let shard = fixture.shard_admin(
+        "GET",
+        "/clusters/root/apis/core.kcp.io/v1alpha1/shards/root",
+        &Value::Null,
+    );
+    let url = json!(format!("https://{}", fixture.address()));
     for field in ["baseURL", "externalURL", "virtualWorkspaceURL"] {
         assert_eq!(shard["spec"][field], url, "{field}");
     }
-    let kubeconfig = std::fs::read_to_string(rig.kubeconfig("b")).expect("read");
+    let kubeconfig = std::fs::read_to_string(fixture.kubeconfig("b")).expect("read");
     assert!(kubeconfig.contains(url.as_str().unwrap_or_default()), "{kubeconfig}");
-    // No object names a slot's port.
-    let stored = rig.stored_text();
+    // No stored object may contain a slot's port.
+    let stored = fixture.stored_text();
     for slot in ["a", "b"] {
         let port = port(slot);
         let port = port.rsplit(':').next().unwrap_or_default();
         assert!(!stored.contains(&format!(":{port}")), "{slot}: {port} is stored");
     }
-    // What clients hold is good for every slot.
-    let read = |slot: &str, file: &str| std::fs::read(rig.root(slot).join(file)).expect("read");
+    // The slots share keys and tokens, so client credentials work with both.
+    let read = |slot: &str, file: &str| std::fs::read(fixture.root(slot).join(file)).expect("read");
     for file in ["apiserver.crt", "apiserver.key", "sa.key", ".admin-token-store"] {
         assert_eq!(read("a", file), read("b", file), "{file}");
     }

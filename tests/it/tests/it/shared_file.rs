@@ -1,4 +1,4 @@
-//! Several servers on one SQLite file, each with a root directory of its own.
+//! Tests several servers that share a SQLite file but have separate root directories.
 
 use std::path::Path;
 
@@ -7,39 +7,39 @@ use serde_json::{Value, json};
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
-fn on(file: &Path, root: &Path) -> Server {
+fn start_server(file: &Path, root: &Path) -> Server {
     let store = format!("--etcd-servers=sqlite://{}", file.display());
     Server::start_in(root, &[&store]).expect("start the server")
 }
 
-/// Both make the file, the table and the content of root; what either writes the other serves at
-/// once; and when one is killed the other goes on.
+/// Both servers race to create the file and table and to bootstrap root. Each immediately sees the
+/// other's writes, and keeps working if the other is killed.
 #[test]
-fn two_servers_start_at_once_on_an_empty_file() {
+fn two_servers_start_concurrently_on_an_empty_file() {
     const N_WRITES: usize = 100;
-    let dir = tempfile::tempdir().expect("make a folder");
+    let dir = tempfile::tempdir().expect("create a directory");
     let file = dir.path().join("state.db");
     let roots = ["a", "b"].map(|name| dir.path().join(name));
     let [mut one, two] = std::thread::scope(|scope| {
-        let starts = roots.each_ref().map(|root| scope.spawn(|| on(&file, root)));
-        starts.map(|start| start.join().expect("it starts"))
+        let starts = roots.each_ref().map(|root| scope.spawn(|| start_server(&file, root)));
+        starts.map(|start| start.join().expect("start the server"))
     });
     for n in 0..N_WRITES {
         let (writer, reader) = if n % 2 == 0 { (&one, &two) } else { (&two, &one) };
-        let made =
+        let created =
             writer.admin("POST", CONFIGMAPS, &json!({"metadata": {"name": format!("n{n}")}}));
-        assert_eq!(made.code, 201, "{}", made.text());
+        assert_eq!(created.code, 201, "{}", created.text());
         let read = reader.admin("GET", &format!("{CONFIGMAPS}/n{n}"), &Value::Null);
         assert_eq!(read.code, 200, "{}", read.text());
     }
     one.kill();
-    two.workspace("after");
-    // The dead one's place is free.
-    let again = on(&file, &roots[0]);
-    let list = again.admin("GET", CONFIGMAPS, &Value::Null).json();
+    two.create_workspace("after");
+    // The killed server can rejoin.
+    let restarted = start_server(&file, &roots[0]);
+    let list = restarted.admin("GET", CONFIGMAPS, &Value::Null).json();
     assert!(list["items"].as_array().expect("items").len() >= N_WRITES);
     assert_eq!(
-        again.admin("GET", "/clusters/root:after/api/v1/namespaces", &Value::Null).code,
+        restarted.admin("GET", "/clusters/root:after/api/v1/namespaces", &Value::Null).code,
         200
     );
 }

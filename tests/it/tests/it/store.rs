@@ -1,9 +1,9 @@
-//! `ferroplane store` as clients of etcd see it: etcdctl's own transcripts.
+//! Tests the etcd API of `ferroplane store` with etcdctl transcripts.
 
+mod concurrent_start;
 mod flags;
 mod leases;
 mod matrix;
-mod pair;
 mod restarts;
 mod watch;
 
@@ -12,26 +12,26 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use expect_test::{Expect, expect};
-use it::{PATIENCE, program, tool};
+use it::{TIMEOUT, binary, tool};
 use tempfile::TempDir;
 
-/// A store that runs; ends with the value.
+/// A running `ferroplane store` process. It is killed on drop.
 struct Store {
     child: Child,
     url: String,
-    /// Where its file is.
-    folder: TempDir,
+    /// The directory that contains the SQLite file.
+    dir: TempDir,
 }
 
 impl Store {
     fn start(flags: &[&str]) -> Self {
-        let folder = tempfile::tempdir().expect("make a folder");
-        Self::start_in(folder, flags)
+        let dir = tempfile::tempdir().expect("create a directory");
+        Self::start_in(dir, flags)
     }
 
-    fn start_in(folder: TempDir, flags: &[&str]) -> Self {
-        let file = format!("--endpoint=sqlite://{}", folder.path().join("state.db").display());
-        let mut child = Command::new(program())
+    fn start_in(dir: TempDir, flags: &[&str]) -> Self {
+        let file = format!("--endpoint=sqlite://{}", dir.path().join("state.db").display());
+        let mut child = Command::new(binary())
             .args(["store", "--listen-address=127.0.0.1:0", "--metrics-bind-address=0", &file])
             .args(flags)
             .stdin(Stdio::null())
@@ -40,20 +40,21 @@ impl Store {
             .spawn()
             .expect("run the store");
         let mut line = String::new();
-        let output = child.stdout.take().expect("it is piped");
-        BufReader::new(output).read_line(&mut line).expect("read what it says");
+        let output = child.stdout.take().expect("the stream is piped");
+        BufReader::new(output).read_line(&mut line).expect("read the ready line");
         let url = line.strip_prefix("Ready at ").and_then(|rest| rest.split(' ').next());
-        let url = url.unwrap_or_else(|| panic!("the store says {line:?}")).to_owned();
-        Self { child, url, folder }
+        let url =
+            url.unwrap_or_else(|| panic!("unexpected output from the store: {line:?}")).to_owned();
+        Self { child, url, dir }
     }
 
-    /// Ends it as an operator does, and returns its folder.
+    /// Stops the store with SIGTERM and returns its directory.
     fn stop(mut self) -> TempDir {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("send SIGTERM");
-        let ended = self.child.wait().expect("wait for the store");
-        assert!(ended.success(), "{ended}");
-        std::mem::replace(&mut self.folder, tempfile::tempdir().expect("make a folder"))
+        let status = self.child.wait().expect("wait for the store");
+        assert!(status.success(), "{status}");
+        std::mem::replace(&mut self.dir, tempfile::tempdir().expect("create a directory"))
     }
 
     fn etcdctl(&self) -> Command {
@@ -62,7 +63,8 @@ impl Store {
         command
     }
 
-    /// What etcdctl says to a command: what it prints, and its error without the log line.
+    /// Runs an etcdctl command and returns its stdout and stderr, without JSON log lines. Anything
+    /// after the first newline in `line` is sent to stdin.
     fn run(&self, line: &str) -> String {
         let (line, input) = line.split_once('\n').unwrap_or((line, ""));
         let mut child = self
@@ -73,7 +75,12 @@ impl Store {
             .stderr(Stdio::piped())
             .spawn()
             .expect("run etcdctl");
-        child.stdin.take().expect("it is piped").write_all(input.as_bytes()).expect("write");
+        child
+            .stdin
+            .take()
+            .expect("the stream is piped")
+            .write_all(input.as_bytes())
+            .expect("write");
         let output = child.wait_with_output().expect("wait for etcdctl");
         let mut text = String::from_utf8(output.stdout).expect("text");
         let errors = String::from_utf8(output.stderr).expect("text");
@@ -84,8 +91,8 @@ impl Store {
         text
     }
 
-    /// A transcript: each command after `$`, and what it says.
-    fn transcript(&self, commands: &[&str], want: Expect) {
+    /// Runs the commands and compares a shell-style transcript of them with `want`.
+    fn check_transcript(&self, commands: &[&str], want: Expect) {
         let mut all = String::new();
         for command in commands {
             all.push_str(&format!("$ {}\n{}", command.trim_end(), self.run(command)));
@@ -100,52 +107,56 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// A program whose lines are awaited.
-struct Follower {
+/// A background process whose output is read line by line.
+struct BackgroundProcess {
     child: Child,
     output: BufReader<ChildStdout>,
 }
 
-impl Follower {
+impl BackgroundProcess {
     fn start(mut command: Command) -> Self {
         let command = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("run a program");
-        let output = BufReader::new(child.stdout.take().expect("it is piped"));
+        let mut child = command.spawn().expect("spawn the process");
+        let output = BufReader::new(child.stdout.take().expect("the stream is piped"));
         Self { child, output }
     }
 
-    /// The same with an input to write to.
+    /// Like [`Self::start`], but also returns the process's stdin.
     fn interactive(mut command: Command) -> (ChildStdin, Self) {
         let command = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().expect("run a program");
-        let output = BufReader::new(child.stdout.take().expect("it is piped"));
-        let input = child.stdin.take().expect("it is piped");
+        let mut child = command.spawn().expect("spawn the process");
+        let output = BufReader::new(child.stdout.take().expect("the stream is piped"));
+        let input = child.stdin.take().expect("the stream is piped");
         (input, Self { child, output })
     }
 
-    /// The next `n` lines.
-    fn lines(&mut self, n: usize) -> String {
+    /// Reads the next `n` lines.
+    fn read_lines(&mut self, n: usize) -> String {
         let mut text = String::new();
         for _ in 0..n {
-            assert_ne!(self.output.read_line(&mut text).expect("read"), 0, "it ended: {text}");
+            assert_ne!(
+                self.output.read_line(&mut text).expect("read"),
+                0,
+                "unexpected end of output: {text}"
+            );
         }
         text
     }
 
-    /// Asks it to end.
+    /// Sends SIGTERM.
     fn terminate(&self) {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("send SIGTERM");
     }
 }
 
-impl Drop for Follower {
+impl Drop for BackgroundProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -154,7 +165,7 @@ impl Drop for Follower {
 
 #[test]
 fn keys_and_ranges() {
-    Store::start(&[]).transcript(
+    Store::start(&[]).check_transcript(
         &[
             "put /a/1 one",
             "put /a/2 two",
@@ -279,7 +290,7 @@ fn keys_and_ranges() {
             /b
 
             $ put 1 x
-            Error: rpc error: code = InvalidArgument desc = etcdserver: a key is UTF-8 without NUL, begins with / or a letter, and has at most 2048 bytes
+            Error: rpc error: code = InvalidArgument desc = etcdserver: a key must be UTF-8 without NUL, start with / or a letter, and be at most 2048 bytes long
             $ get health
         "#]],
     );
@@ -287,7 +298,7 @@ fn keys_and_ranges() {
 
 #[test]
 fn transactions() {
-    Store::start(&[]).transcript(
+    Store::start(&[]).check_transcript(
         &[
             "put /a 1",
             "txn\nmod(\"/a\") = \"2\"\ncreate(\"/b\") = \"0\"\n\nput /b 2\nput /c 3\nget / --prefix\n\nget /a\n\n",
@@ -351,7 +362,7 @@ fn transactions() {
             version("/a") = "5"
 
             put /a 3
-            Error: rpc error: code = Unimplemented desc = a compare of VERSION with more than 1 is not served by ferroplane store
+            Error: rpc error: code = Unimplemented desc = comparing VERSION with a value above 1 is not served by ferroplane store
             $ txn
 
             put /a 1
@@ -377,9 +388,9 @@ fn transactions() {
 }
 
 #[test]
-fn the_rest() {
+fn compaction_and_maintenance() {
     let store = Store::start(&[]);
-    store.transcript(
+    store.check_transcript(
         &[
             "put /a 1",
             "put /a 2",
@@ -475,10 +486,10 @@ fn the_rest() {
     assert!(health.contains("is healthy"), "{health}");
 }
 
-/// What kine keeps for itself and API servers use: the version counts although versions are not
-/// counted elsewhere.
+/// API servers coordinate compaction through the version of `compact_rev_key`. As in kine, it is
+/// the only key whose version is tracked exactly.
 #[test]
-fn the_compact_key_of_api_servers() {
+fn tracks_the_version_of_the_compaction_key() {
     let compact = |version: &str, revision: &str| {
         format!(
             "txn\nversion(\"compact_rev_key\") = \"{version}\"\n\nput compact_rev_key {revision}\n\nget compact_rev_key\n\n"
@@ -487,7 +498,7 @@ fn the_compact_key_of_api_servers() {
     let steps = [compact("0", "10"), compact("1", "20"), compact("1", "30"), compact("2", "40")];
     let mut commands: Vec<&str> = steps.iter().map(String::as_str).collect();
     commands.push("get compact_rev_key -w fields");
-    Store::start(&[]).transcript(
+    Store::start(&[]).check_transcript(
         &commands,
         expect![[r#"
         $ txn

@@ -1,8 +1,9 @@
-//! Transcripts: what a newcomer, an API author and a second user type, and what they see.
+//! Replays shell sessions of typical users and compares the output.
 //!
 //! A transcript in `tests/oracle/transcript` is a list of commands (`$ ...`), each followed by its
-//! output and exit code, with what is random replaced by words. Lines that begin with `##` are
-//! ours: they say where Go kcp answers otherwise. `UPDATE_EXPECT=1` writes the answers anew.
+//! output and exit code. Random values are replaced with placeholders. Lines that start with `##`
+//! are comments that note differences from Go kcp. Set `UPDATE_EXPECT=1` to update the expected
+//! output.
 
 use std::path::Path;
 
@@ -10,11 +11,11 @@ use expect_test::{ExpectFile, expect_file};
 use it::Server;
 use regex::Regex;
 
-const COMMAND: &str = "$ ";
-const COMMENT: &str = "##";
+const COMMAND_PREFIX: &str = "$ ";
+const COMMENT_PREFIX: &str = "##";
 
-/// What differs from run to run, and the word for it.
-const RANDOM: [(&str, &str); 13] = [
+/// Patterns for values that vary between runs, and their replacements.
+const REPLACEMENTS: [(&str, &str); 13] = [
     (r"127\.0\.0\.1:\d+", "HOST:PORT"),
     (r"\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME"),
     (r"\d{4}-\d\d-\d\d [\d:.]+ [+-]\d{4}", "TIME"),
@@ -26,15 +27,15 @@ const RANDOM: [(&str, &str); 13] = [
     (r"\S*/(LIVE|MERGED)-\d+", "$1"),
     (r"\S*/kubectl-edit-\d+", "kubectl-edit"),
     (r"^[EW]\d{4} [\d:.]+ +\d+ ", "E "),
-    // An age in a column of its own.
+    // The AGE column of a table.
     (r"(^|  )(\d+m)?\d+s(  |$)", "${1}AGE$3"),
-    // Columns are as wide as what stands in them.
+    // Column widths depend on the contents.
     (r"(\S)  +", "$1  "),
 ];
 
-/// What a client logs for information, which depends on how its own tasks end (client-go tells
-/// that a watch it cancelled has ended, or does not).
-const LOGGED: &str = r"^I\d{4} [\d:.]+ +\d+ ";
+/// Matches klog info lines, which are dropped because they depend on timing. For example, client-go
+/// only sometimes logs the end of a cancelled watch.
+const INFO_LOG_LINE: &str = r"^I\d{4} [\d:.]+ +\d+ ";
 
 #[test]
 fn newcomer() {
@@ -42,28 +43,28 @@ fn newcomer() {
 }
 
 #[test]
-fn author() {
+fn api_author() {
     check(&Server::start(), &[], expect_file!["../../../oracle/transcript/author.txt"]);
 }
 
 #[test]
-fn managers() {
+fn field_managers() {
     check(&Server::start(), &[], expect_file!["../../../oracle/transcript/apply.txt"]);
 }
 
 #[test]
-fn gardener() {
+fn everyday_kubectl() {
     check(&Server::start(), &[], expect_file!["../../../oracle/transcript/garden.txt"]);
 }
 
 #[test]
 fn second_user() {
-    let dir = tempfile::tempdir().expect("make a folder");
+    let dir = tempfile::tempdir().expect("create a directory");
     let tokens = dir.path().join("tokens.csv");
     std::fs::write(&tokens, "user-1-token,user-1,u1,\"team-1\"\n").expect("write the tokens");
     let server = Server::start_with(&[&format!("--token-auth-file={}", tokens.display())]);
     let script = dir.path().join("as-user");
-    // `as-user <token> <workspace> <arguments of kubectl>`, with no other credentials.
+    // The script runs kubectl with only a token: `as-user <token> <workspace> <kubectl arguments>`.
     let text = format!(
         "token=$1; workspace=$2; shift 2\n\
          exec kubectl --kubeconfig=/dev/null --server={}/clusters/root:$workspace --token=$token \
@@ -80,27 +81,30 @@ fn second_user() {
     );
 }
 
-/// Types the commands of a transcript, and compares all that comes back.
+/// Runs the commands in a transcript and compares their output and exit codes.
 pub fn check(server: &Server, variables: &[(&str, &str)], transcript: ExpectFile) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/transcript");
-    let random: Vec<(Regex, &str)> = RANDOM
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/transcript");
+    let replacements: Vec<(Regex, &str)> = REPLACEMENTS
         .iter()
-        .map(|(pattern, word)| (Regex::new(pattern).expect("a constant pattern"), *word))
+        .map(|(pattern, replacement)| {
+            (Regex::new(pattern).expect("a constant pattern"), *replacement)
+        })
         .collect();
-    let logged = Regex::new(LOGGED).expect("a constant pattern");
+    let info_log_line = Regex::new(INFO_LOG_LINE).expect("a constant pattern");
     let mut got = String::new();
     for line in transcript.data().lines() {
-        if line.starts_with(COMMENT) {
+        if line.starts_with(COMMENT_PREFIX) {
             got.push_str(&format!("{line}\n"));
         }
-        let Some(command) = line.strip_prefix(COMMAND) else { continue };
-        let (output, code) = server.shell(command, &folder, variables);
+        let Some(command) = line.strip_prefix(COMMAND_PREFIX) else { continue };
+        let (output, code) = server.shell(command, &dir, variables);
         got.push_str(&format!("{line}\n"));
-        for line in output.lines().filter(|line| !logged.is_match(line)) {
-            let plain = random.iter().fold(line.to_owned(), |line, (pattern, word)| {
-                pattern.replace_all(&line, *word).into_owned()
-            });
-            got.push_str(plain.trim_end());
+        for line in output.lines().filter(|line| !info_log_line.is_match(line)) {
+            let normalized =
+                replacements.iter().fold(line.to_owned(), |line, (pattern, replacement)| {
+                    pattern.replace_all(&line, *replacement).into_owned()
+                });
+            got.push_str(normalized.trim_end());
             got.push('\n');
         }
         got.push_str(&format!("[exit {code}]\n"));

@@ -1,4 +1,4 @@
-//! Watches: order, resumption, bookmarks, what kubectl shows of them.
+//! Tests watch ordering, resumption, bookmarks and `kubectl get -w`.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -8,47 +8,47 @@ use serde_json::{Value, json};
 
 const CONFIGMAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
 
-/// The events of a watch that ends by itself: `TYPE name`.
+/// Watches for one second and returns the events as `TYPE name`.
 fn events(server: &Server, query: &str) -> Vec<String> {
-    let answer = server.admin(
+    let response = server.admin(
         "GET",
         &format!("{CONFIGMAPS}?watch=true&timeoutSeconds=1&{query}"),
         &Value::Null,
     );
-    assert_eq!(answer.code, 200, "{}", answer.text());
+    assert_eq!(response.code, 200, "{}", response.text());
     let event = |line: &str| {
         let event: Value = serde_json::from_str(line).expect("an event");
-        let what = event["object"]["metadata"]["name"].as_str().unwrap_or("-");
-        format!("{} {what}", event["type"].as_str().unwrap_or(""))
+        let name = event["object"]["metadata"]["name"].as_str().unwrap_or("-");
+        format!("{} {name}", event["type"].as_str().unwrap_or(""))
     };
-    answer.text().lines().map(event).collect()
+    response.text().lines().map(event).collect()
 }
 
 #[test]
-fn a_watch_resumes_where_it_left() {
+fn watch_resumes_from_a_resource_version() {
     let mut server = Server::start();
     let start = server.admin("GET", CONFIGMAPS, &Value::Null).json();
     let from = start["metadata"]["resourceVersion"].as_str().expect("a version").to_owned();
     for name in ["a", "b"] {
-        let made = server.admin(
+        let created = server.admin(
             "POST",
             CONFIGMAPS,
             &json!({"metadata": {"name": name, "labels": {"l": name}}}),
         );
-        assert_eq!(made.code, 201);
+        assert_eq!(created.code, 201);
     }
     server.admin("PATCH", &format!("{CONFIGMAPS}/a"), &json!({"metadata": {"labels": {"l": "z"}}}));
     server.admin("DELETE", &format!("{CONFIGMAPS}/b"), &Value::Null);
     let all = ["ADDED a", "ADDED b", "MODIFIED a", "DELETED b"];
     assert_eq!(events(&server, &format!("resourceVersion={from}")), all);
-    // An object that leaves the selection is deleted from it.
+    // An object that stops matching the selector is reported as deleted.
     assert_eq!(
         events(&server, &format!("resourceVersion={from}&labelSelector=l%3Da")),
         ["ADDED a", "DELETED a"]
     );
-    // The same after a restart: the store's log is the truth.
+    // After a restart, the same events are replayed from the store's log.
     server.stop();
-    let server = Server::start_in(&server.root, &[]).expect("start again");
+    let server = Server::start_in(&server.root, &[]).expect("restart the server");
     assert_eq!(events(&server, &format!("resourceVersion={from}")), all);
 }
 
@@ -63,7 +63,7 @@ fn initial_events_end_with_a_bookmark() {
 }
 
 #[test]
-fn kubectl_get_w() {
+fn kubectl_watch_prints_events() {
     let server = Server::start();
     let mut child = Command::new(tool("kubectl"))
         .args([
@@ -79,7 +79,7 @@ fn kubectl_get_w() {
         .stdout(Stdio::piped())
         .spawn()
         .expect("run kubectl");
-    let mut lines = BufReader::new(child.stdout.take().expect("its output")).lines();
+    let mut lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
     server.kubectl_ok(&["create", "configmap", "x"]);
     let first = lines.next().expect("a line").expect("text");
     let _ = child.kill();

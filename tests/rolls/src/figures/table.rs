@@ -1,9 +1,8 @@
-//! Figures as a table: a row for each figure, a column for each run.
+//! Formats statistics as a table with one row per metric and one column per run.
 
-use super::{Figures, Spread};
+use super::{Percentiles, RunStats};
 
-/// A text of aligned columns.
-pub fn table(runs: &[Figures]) -> String {
+pub fn table(runs: &[RunStats]) -> String {
     let columns: Vec<Vec<(String, String)>> = runs.iter().map(cells).collect();
     let all = || columns.iter().flatten();
     let name_width = all().map(|(name, _)| name.len()).max().unwrap_or(0);
@@ -20,14 +19,14 @@ pub fn table(runs: &[Figures]) -> String {
     out
 }
 
-/// The column of one run: the same rows for every run.
-fn cells(run: &Figures) -> Vec<(String, String)> {
+/// Returns the label and value of each row for one run. All runs have the same rows.
+fn cells(run: &RunStats) -> Vec<(String, String)> {
     let mut cells = vec![(String::new(), run.slots.clone())];
     let mut count = |name: &str, value: String| cells.push((name.to_owned(), value));
     count("swaps", run.swaps.to_string());
     count("requests", run.requests.to_string());
     count("  failed", run.failed.to_string());
-    count("  of them watches", run.failed_watches.to_string());
+    count("  failed watches", run.failed_watches.to_string());
     count("  retried inside client-go", run.retried_inside.to_string());
     count("  not sent in time", run.late.to_string());
     count("informers", run.informers.to_string());
@@ -35,26 +34,26 @@ fn cells(run: &Figures) -> Vec<(String, String)> {
     count("  relists", run.relists.to_string());
     count("  missed", run.missed.to_string());
     count("  repeated", run.repeated.to_string());
-    cells.extend(spread("gap per watch", run.watch_gap));
-    cells.extend(spread("controller gap", run.controller_gap));
+    cells.extend(percentile_rows("gap per watch", run.watch_gap));
+    cells.extend(percentile_rows("controller gap", run.controller_gap));
     cells.push(("  probes".into(), run.probes.to_string()));
     cells.push(("  probes that failed".into(), run.probe_faults.to_string()));
-    cells.extend(spread("latency, steady", run.latency_steady));
-    cells.extend(spread("latency, in a swap", run.latency_in_swap));
+    cells.extend(percentile_rows("latency, steady", run.latency_steady));
+    cells.extend(percentile_rows("latency, in a swap", run.latency_in_swap));
     let (steady, in_swap) = (run.latency_steady.p99, run.latency_in_swap.p99);
-    let over = if steady > 0.0 { format!("{:.2}", in_swap / steady) } else { "-".into() };
-    cells.push(("  p99 over steady".into(), over));
-    cells.extend(spread("a swap took", run.swap_took));
-    cells.push(("this program's own pause".into(), format!("{:.1} ms", run.own_pause_ms)));
+    let ratio = if steady > 0.0 { format!("{:.2}", in_swap / steady) } else { "-".into() };
+    cells.push(("  p99 over steady".into(), ratio));
+    cells.extend(percentile_rows("swap duration", run.swap_took));
+    cells.push(("longest harness pause".into(), format!("{:.1} ms", run.own_pause_ms)));
     cells
 }
 
-fn spread(name: &str, of: Spread) -> [(String, String); 4] {
+fn percentile_rows(name: &str, values: Percentiles) -> [(String, String); 4] {
     let millis = |ms: f64| format!("{ms:.1} ms");
     [
-        (name.into(), format!("{} times", of.n)),
-        ("  p50".into(), millis(of.p50)),
-        ("  p99".into(), millis(of.p99)),
-        ("  most".into(), millis(of.max)),
+        (name.into(), format!("{} times", values.n)),
+        ("  p50".into(), millis(values.p50)),
+        ("  p99".into(), millis(values.p99)),
+        ("  max".into(), millis(values.max)),
     ]
 }

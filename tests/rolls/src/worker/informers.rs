@@ -1,4 +1,4 @@
-//! Watchers of kube, whose events are held against the count in each object.
+//! Runs kube watchers and checks their events against the write counter in each object.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -14,33 +14,33 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::connect::Connect;
-use crate::places::{ANNOTATION, LABEL, Place};
+use crate::client_factory::ClientFactory;
+use crate::collections::{COUNT_ANNOTATION, Collection, LABEL};
 use crate::records::{Notice, Record, now};
 use crate::watch_gaps::WatchGaps;
 
 /// How long the informers may take to sync.
-const START_WAIT: Duration = Duration::from_secs(300);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// An informer that runs.
+/// A handle to a running informer.
 pub struct Informer {
-    end: oneshot::Sender<()>,
+    stop: oneshot::Sender<()>,
     task: JoinHandle<Result<Record>>,
 }
 
 impl Informer {
-    /// Stops it; what it saw.
-    pub async fn end(self) -> Result<Record> {
-        // One that has failed does not listen, and its error is the answer.
-        let _ = self.end.send(());
+    /// Stops the informer and returns a record with its event count.
+    pub async fn stop(self) -> Result<Record> {
+        // If the task has already failed, its error is returned below.
+        let _ = self.stop.send(());
         self.task.await?
     }
 }
 
 /// Starts informers, and waits until they have synced.
 pub async fn start(
-    connect: &Connect,
-    places: &[Place],
+    factory: &ClientFactory,
+    collections: &[Collection],
     first: u32,
     n: u32,
     records: &mpsc::Sender<Record>,
@@ -48,28 +48,34 @@ pub async fn start(
     let mut all = Vec::new();
     let mut synced = Vec::new();
     for id in first..first + n {
-        let place = places.get(id as usize % places.len()).context("no place to watch")?.clone();
+        let collection = collections
+            .get(id as usize % collections.len())
+            .context("no collection to watch")?
+            .clone();
         let gaps = Arc::new(WatchGaps::new(id, records.clone()));
-        let client = connect.workspace(&place.workspace, Some(gaps))?;
-        let api = Api::namespaced_with(client, &place.namespace, &place.kind.resource());
-        let (end, ending) = oneshot::channel();
-        let (tell, told) = oneshot::channel();
-        let seen = Seen::new(id, place.to_string());
-        let task = tokio::spawn(follow(api, seen, records.clone(), tell, ending));
-        all.push(Informer { end, task });
-        synced.push(told);
+        let client = factory.workspace(&collection.workspace, Some(gaps))?;
+        let api = Api::namespaced_with(client, &collection.namespace, &collection.kind.resource());
+        let (stop, stopping) = oneshot::channel();
+        let (synced_tx, synced_rx) = oneshot::channel();
+        let checker = EventChecker::new(id, collection.to_string());
+        let task = tokio::spawn(run_informer(api, checker, records.clone(), synced_tx, stopping));
+        all.push(Informer { stop, task });
+        synced.push(synced_rx);
     }
-    let synced = timeout(START_WAIT, futures_util::future::try_join_all(synced));
-    synced.await.context("the informers do not sync")?.context("an informer has ended")?;
+    let synced = timeout(SYNC_TIMEOUT, futures_util::future::try_join_all(synced));
+    synced
+        .await
+        .context("the informers did not sync in time")?
+        .context("an informer stopped before it synced")?;
     Ok(all)
 }
 
-async fn follow(
+async fn run_informer(
     api: Api<DynamicObject>,
-    mut seen: Seen,
+    mut checker: EventChecker,
     records: mpsc::Sender<Record>,
     synced: oneshot::Sender<()>,
-    mut ending: oneshot::Receiver<()>,
+    mut stopping: oneshot::Receiver<()>,
 ) -> Result<Record> {
     let mut synced = Some(synced);
     let config = watcher::Config::default().labels(&format!("{LABEL}=load"));
@@ -77,51 +83,54 @@ async fn follow(
     pin_mut!(events);
     loop {
         let event = tokio::select! {
-            event = events.next() => event.context("a watcher has ended")?,
-            _ = &mut ending => break,
+            event = events.next() => event.context("a watch stream ended unexpectedly")?,
+            _ = &mut stopping => break,
         };
         let record = match event {
-            Ok(Event::Init) if synced.is_none() => Some(Record::Relist(seen.notice(String::new()))),
+            Ok(Event::Init) if synced.is_none() => {
+                Some(Record::Relist(checker.notice(String::new())))
+            }
             Ok(Event::Init) => None,
             Ok(Event::InitDone) => {
                 synced.take().map(|synced| synced.send(()));
                 None
             }
-            Ok(Event::InitApply(object)) => seen.listed(&object),
-            Ok(Event::Apply(object)) => seen.changed(&object),
-            Ok(Event::Delete(object)) => seen.gone(&object),
-            // It goes on by itself. Failed requests are told by `WatchGaps`.
+            Ok(Event::InitApply(object)) => checker.on_listed(&object),
+            Ok(Event::Apply(object)) => checker.on_changed(&object),
+            Ok(Event::Delete(object)) => checker.on_deleted(&object),
+            // The watcher retries on its own, and `WatchGaps` reports the failed request.
             Err(_) => None,
         };
         if let Some(record) = record {
             records.send(record).await?;
         }
     }
-    Ok(Record::Saw { informer: seen.informer, place: seen.place, n: seen.n_events })
+    Ok(Record::Saw { informer: checker.informer, place: checker.collection, n: checker.n_events })
 }
 
-/// What an informer has seen.
-struct Seen {
+/// Detects missed and repeated events for one informer.
+struct EventChecker {
     informer: u32,
-    place: String,
+    collection: String,
     n_events: u64,
-    /// The last count of each object that is there.
+    /// The last counter value of each existing object.
     live: HashMap<String, u64>,
     deleted: HashSet<String>,
 }
 
-impl Seen {
-    fn new(informer: u32, place: String) -> Self {
-        Self { informer, place, n_events: 0, live: HashMap::new(), deleted: HashSet::new() }
+impl EventChecker {
+    fn new(informer: u32, collection: String) -> Self {
+        Self { informer, collection, n_events: 0, live: HashMap::new(), deleted: HashSet::new() }
     }
 
-    /// Of a relist, which is told by itself.
-    fn listed(&mut self, object: &DynamicObject) -> Option<Record> {
+    /// Records an object from a list. This never reports a problem, because relists are reported
+    /// separately.
+    fn on_listed(&mut self, object: &DynamicObject) -> Option<Record> {
         self.live.insert(object.name_any(), count(object));
         None
     }
 
-    fn changed(&mut self, object: &DynamicObject) -> Option<Record> {
+    fn on_changed(&mut self, object: &DynamicObject) -> Option<Record> {
         self.n_events += 1;
         let (name, count) = (object.name_any(), count(object));
         let last = self.live.insert(name.clone(), count).unwrap_or(0);
@@ -136,7 +145,7 @@ impl Seen {
         }
     }
 
-    fn gone(&mut self, object: &DynamicObject) -> Option<Record> {
+    fn on_deleted(&mut self, object: &DynamicObject) -> Option<Record> {
         self.n_events += 1;
         let (name, count) = (object.name_any(), count(object));
         let last = self.live.remove(&name).unwrap_or(0);
@@ -148,10 +157,10 @@ impl Seen {
     }
 
     fn notice(&self, what: String) -> Notice {
-        Notice { at: now(), informer: self.informer, place: self.place.clone(), what }
+        Notice { at: now(), informer: self.informer, place: self.collection.clone(), what }
     }
 }
 
 fn count(object: &DynamicObject) -> u64 {
-    object.annotations().get(ANNOTATION).and_then(|count| count.parse().ok()).unwrap_or(0)
+    object.annotations().get(COUNT_ANNOTATION).and_then(|count| count.parse().ok()).unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! Requests through kube at a steady rate: every second one a write.
+//! Sends requests through kube at a steady rate, alternating between writes and reads.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,96 +13,99 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use crate::connect::Connect;
-use crate::places::{ANNOTATION, LABEL, Place};
+use crate::client_factory::ClientFactory;
+use crate::collections::{COUNT_ANNOTATION, Collection, LABEL};
 use crate::records::{Record, Request, now};
 
-/// How often an object is written before it is deleted.
-const LIVES: u64 = 4;
-/// Requests that may be without an answer while more are sent.
+/// The number of times that an object is written before it is deleted.
+const WRITES_PER_OBJECT: u64 = 4;
+/// The maximum number of concurrent requests.
 const IN_FLIGHT_MAX: usize = 100;
-/// Objects that wait for their next step.
+/// The maximum number of objects waiting for their next operation.
 const POOL_MAX: usize = 10 * IN_FLIGHT_MAX;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const TEXT_BYTES: usize = 300;
 
-/// A load that runs.
+/// A handle to the running load.
 pub struct Load {
     stop: watch::Sender<bool>,
     task: JoinHandle<Result<()>>,
 }
 
 impl Load {
-    /// Ends it once everything is answered.
+    /// Stops the load and waits for in-flight requests.
     pub async fn stop(self) -> Result<()> {
         self.stop.send_replace(true);
         self.task.await?
     }
 }
 
-/// An object that is there, owned by who has taken it from the pool.
-struct Object {
-    place: usize,
+/// An existing object. Only the task that takes it from the pool may use it.
+struct PooledObject {
+    collection: usize,
     current: DynamicObject,
     count: u64,
 }
 
 struct Shared {
-    places: Vec<Place>,
+    collections: Vec<Collection>,
     clients: HashMap<String, Client>,
     name: String,
     records: mpsc::Sender<Record>,
-    put: mpsc::Sender<Object>,
-    /// Acknowledged writes, by place.
+    pool_tx: mpsc::Sender<PooledObject>,
+    /// The number of acknowledged writes per collection.
     written: Vec<AtomicU64>,
-    n_made: AtomicU64,
+    n_created: AtomicU64,
 }
 
-enum Step {
+enum Operation {
     Create,
-    Change(Object),
-    Get(Object),
+    Change(PooledObject),
+    Get(PooledObject),
     List(usize),
 }
 
 pub fn start(
-    connect: &Connect,
-    places: Vec<Place>,
+    factory: &ClientFactory,
+    collections: Vec<Collection>,
     name: &str,
     rate: u32,
     records: &mpsc::Sender<Record>,
 ) -> Result<Load> {
     let mut clients = HashMap::new();
-    for place in &places {
-        if !clients.contains_key(&place.workspace) {
-            clients.insert(place.workspace.clone(), connect.workspace(&place.workspace, None)?);
+    for collection in &collections {
+        if !clients.contains_key(&collection.workspace) {
+            clients.insert(
+                collection.workspace.clone(),
+                factory.workspace(&collection.workspace, None)?,
+            );
         }
     }
-    let (put, pool) = mpsc::channel(POOL_MAX);
+    let (pool_tx, pool) = mpsc::channel(POOL_MAX);
     let shared = Arc::new(Shared {
-        written: places.iter().map(|_| AtomicU64::new(0)).collect(),
-        n_made: AtomicU64::new(0),
-        places,
+        written: collections.iter().map(|_| AtomicU64::new(0)).collect(),
+        n_created: AtomicU64::new(0),
+        collections,
         clients,
         name: name.to_owned(),
         records: records.clone(),
-        put,
+        pool_tx,
     });
     let (stop, stopping) = watch::channel(false);
     let task = tokio::spawn(run(shared, pool, rate, stopping));
     Ok(Load { stop, task })
 }
 
-/// Sends on time whether or not answers come: who waits for the server hides its pauses.
+/// Sends requests on a fixed schedule. Waiting for each response would hide the server's pauses.
 async fn run(
     shared: Arc<Shared>,
-    mut pool: mpsc::Receiver<Object>,
+    mut pool: mpsc::Receiver<PooledObject>,
     rate: u32,
     mut stopping: watch::Receiver<bool>,
 ) -> Result<()> {
     let mut ticks = interval(Duration::from_secs(1) / rate.max(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let slots = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+    let permits = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
     let mut running = JoinSet::new();
     for n in 0_usize.. {
         tokio::select! {
@@ -110,139 +113,153 @@ async fn run(
             _ = ticks.tick(), if rate > 0 => {}
         }
         while running.try_join_next().is_some() {}
-        let Ok(slot) = slots.clone().try_acquire_owned() else {
+        let Ok(permit) = permits.clone().try_acquire_owned() else {
             shared.records.send(Record::Late { at: now() }).await?;
             continue;
         };
-        let list = Step::List(n / 4 % shared.places.len().max(1));
-        let step = match n % 4 {
-            0 | 2 => pool.try_recv().map_or(Step::Create, Step::Change),
+        let list = Operation::List(n / 4 % shared.collections.len().max(1));
+        let operation = match n % 4 {
+            0 | 2 => pool.try_recv().map_or(Operation::Create, Operation::Change),
             1 => list,
-            _ => pool.try_recv().map_or(list, Step::Get),
+            _ => pool.try_recv().map_or(list, Operation::Get),
         };
         let shared = shared.clone();
         running.spawn(async move {
-            // Records are read until the last client of them has ended.
-            let _ = shared.take(step, n).await;
-            drop(slot);
+            // The record receiver outlives all senders.
+            let _ = shared.execute(operation, n).await;
+            drop(permit);
         });
     }
     running.join_all().await;
-    for (place, n) in shared.places.iter().zip(&shared.written) {
-        let wrote = Record::Wrote { place: place.to_string(), n: n.load(Ordering::Relaxed) };
+    for (collection, n) in shared.collections.iter().zip(&shared.written) {
+        let wrote = Record::Wrote { place: collection.to_string(), n: n.load(Ordering::Relaxed) };
         shared.records.send(wrote).await?;
     }
     Ok(())
 }
 
 impl Shared {
-    async fn take(&self, step: Step, n: usize) -> Result<()> {
-        match step {
-            Step::Create => self.create(n).await,
-            Step::Change(object) if object.count < LIVES => self.update(object).await,
-            Step::Change(object) => self.delete(object).await,
-            Step::Get(object) => self.get(object).await,
-            Step::List(place) => {
+    async fn execute(&self, operation: Operation, n: usize) -> Result<()> {
+        match operation {
+            Operation::Create => self.create(n).await,
+            Operation::Change(object) if object.count < WRITES_PER_OBJECT => {
+                self.update(object).await
+            }
+            Operation::Change(object) => self.delete(object).await,
+            Operation::Get(object) => self.get(object).await,
+            Operation::List(collection) => {
                 let selector = ListParams::default().labels(&format!("{LABEL}=load"));
-                let api = self.api(place)?;
-                self.send("list", place, async { api.list(&selector).await.map(drop) }).await?;
+                let api = self.api(collection)?;
+                self.send("list", collection, async { api.list(&selector).await.map(drop) })
+                    .await?;
                 Ok(())
             }
         }
     }
 
     async fn create(&self, n: usize) -> Result<()> {
-        let made = self.n_made.fetch_add(1, Ordering::Relaxed);
-        let place = usize::try_from(made)? % self.places.len().max(1);
+        let sequence = self.n_created.fetch_add(1, Ordering::Relaxed);
+        let collection = usize::try_from(sequence)? % self.collections.len().max(1);
         let name = format!("{}-{n}", self.name);
-        let resource = self.places[place].kind.resource();
+        let resource = self.collections[collection].kind.resource();
         let mut object = DynamicObject::new(&name, &resource)
             .data(json!({"data": {"text": "x".repeat(TEXT_BYTES)}}));
         object.labels_mut().insert(LABEL.into(), "load".into());
-        object.annotations_mut().insert(ANNOTATION.into(), "1".into());
-        let api = self.api(place)?;
+        object.annotations_mut().insert(COUNT_ANNOTATION.into(), "1".into());
+        let api = self.api(collection)?;
         let create = async { api.create(&PostParams::default(), &object).await };
-        let made = self.send("create", place, create).await?;
-        self.keep(made.map(|current| Object { place, current, count: 1 }));
+        let stored = self.send("create", collection, create).await?;
+        self.return_to_pool(stored.map(|current| PooledObject { collection, current, count: 1 }));
         Ok(())
     }
 
-    async fn update(&self, object: Object) -> Result<()> {
-        let Object { place, current: mut next, count } = object;
-        next.annotations_mut().insert(ANNOTATION.into(), (count + 1).to_string());
+    async fn update(&self, object: PooledObject) -> Result<()> {
+        let PooledObject { collection: place, current: mut next, count } = object;
+        next.annotations_mut().insert(COUNT_ANNOTATION.into(), (count + 1).to_string());
         let name = next.name_any();
         let api = self.api(place)?;
         let replace = async { api.replace(&name, &PostParams::default(), &next).await };
-        let made = self.send("update", place, replace).await?;
-        self.keep(made.map(|current| Object { place, current, count: count + 1 }));
+        let stored = self.send("update", place, replace).await?;
+        self.return_to_pool(stored.map(|current| PooledObject {
+            collection: place,
+            current,
+            count: count + 1,
+        }));
         Ok(())
     }
 
-    async fn delete(&self, object: Object) -> Result<()> {
+    async fn delete(&self, object: PooledObject) -> Result<()> {
         let name = object.current.name_any();
-        let api = self.api(object.place)?;
+        let api = self.api(object.collection)?;
         let delete = async { api.delete(&name, &DeleteParams::default()).await.map(drop) };
-        self.send("delete", object.place, delete).await?;
+        self.send("delete", object.collection, delete).await?;
         Ok(())
     }
 
-    async fn get(&self, object: Object) -> Result<()> {
+    async fn get(&self, object: PooledObject) -> Result<()> {
         let name = object.current.name_any();
-        let api = self.api(object.place)?;
-        let began = now();
-        let got = self.send("get", object.place, async { api.get(&name).await }).await?;
+        let api = self.api(object.collection)?;
+        let started = now();
+        let got = self.send("get", object.collection, async { api.get(&name).await }).await?;
         if got.is_some_and(|got| got.resource_version() != object.current.resource_version()) {
-            let error = "stale: what was acknowledged is not read".into();
-            let place = self.places[object.place].to_string();
-            let stale =
-                Request { at: began, verb: "get".into(), place, error, ..Request::default() };
+            let error = "stale read after an acknowledged write".into();
+            let collection = self.collections[object.collection].to_string();
+            let stale = Request {
+                at: started,
+                verb: "get".into(),
+                place: collection,
+                error,
+                ..Request::default()
+            };
             self.records.send(Record::Request(stale)).await?;
         }
-        self.keep(Some(object));
+        self.return_to_pool(Some(object));
         Ok(())
     }
 
-    /// Where there are too many, an object stays as it is.
-    fn keep(&self, object: Option<Object>) {
+    /// Returns an object to the pool. If the pool is full, the object is abandoned.
+    fn return_to_pool(&self, object: Option<PooledObject>) {
         if let Some(object) = object {
-            let _ = self.put.try_send(object);
+            let _ = self.pool_tx.try_send(object);
         }
     }
 
-    fn api(&self, place: usize) -> Result<Api<DynamicObject>> {
-        let place = &self.places[place];
-        let client = self.clients.get(&place.workspace).context("no client of the workspace")?;
-        Ok(Api::namespaced_with(client.clone(), &place.namespace, &place.kind.resource()))
+    fn api(&self, collection: usize) -> Result<Api<DynamicObject>> {
+        let collection = &self.collections[collection];
+        let client =
+            self.clients.get(&collection.workspace).context("no client for the workspace")?;
+        Ok(Api::namespaced_with(client.clone(), &collection.namespace, &collection.kind.resource()))
     }
 
-    /// One request, recorded; its answer, if it succeeded.
+    /// Sends a request and records its outcome. Returns the response if it succeeded.
     async fn send<T>(
         &self,
         verb: &str,
-        place: usize,
+        collection: usize,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<Option<T>> {
         let at = now();
-        let answer = timeout(REQUEST_TIMEOUT, request).await;
+        let response = timeout(REQUEST_TIMEOUT, request).await;
         let is_write = matches!(verb, "create" | "update" | "delete");
-        let (answer, error, unsure) = match answer {
-            Ok(Ok(answer)) => (Some(answer), String::new(), false),
+        let (response, error, unsure) = match response {
+            Ok(Ok(response)) => (Some(response), String::new(), false),
             Ok(Err(kube::Error::Api(status))) => (None, status.message.clone(), false),
-            Ok(Err(error)) => (None, chain(&error), is_write),
-            Err(_) => (None, format!("no answer in {REQUEST_TIMEOUT:?}"), is_write),
+            Ok(Err(error)) => (None, error_chain(&error), is_write),
+            Err(_) => (None, format!("no response within {REQUEST_TIMEOUT:?}"), is_write),
         };
-        if answer.is_some() && is_write {
-            self.written[place].fetch_add(1, Ordering::Relaxed);
+        if response.is_some() && is_write {
+            self.written[collection].fetch_add(1, Ordering::Relaxed);
         }
-        let (verb, place) = (verb.to_owned(), self.places[place].to_string());
-        let record = Request { at, us: now() - at, verb, place, error, unsure, retries: 0 };
+        let (verb, collection) = (verb.to_owned(), self.collections[collection].to_string());
+        let record =
+            Request { at, us: now() - at, verb, place: collection, error, unsure, retries: 0 };
         self.records.send(Record::Request(record)).await?;
-        Ok(answer)
+        Ok(response)
     }
 }
 
-/// An error with its causes, in one line.
-fn chain(error: &dyn std::error::Error) -> String {
+/// Formats an error and its causes on one line.
+fn error_chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| cause.source());
-    causes.fold(error.to_string(), |told, cause| format!("{told}: {cause}"))
+    causes.fold(error.to_string(), |message, cause| format!("{message}: {cause}"))
 }

@@ -1,4 +1,4 @@
-//! Rotated audit logs, named as Kubernetes names them: `audit-2026-01-02T15-04-05.000.log`.
+//! Rotates audit logs. Backups use Kubernetes' naming scheme: `audit-2026-01-02T15-04-05.000.log`.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,10 +12,10 @@ use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 use time::{OffsetDateTime, PrimitiveDateTime};
 
-const TIME: &[BorrowedFormatItem<'_>] =
+const TIME_FORMAT: &[BorrowedFormatItem<'_>] =
     format_description!("[year]-[month]-[day]T[hour]-[minute]-[second].[subsecond digits:3]");
 
-/// Which backups are kept. Zero means no limit.
+/// The retention policy for backups. Zero means no limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Retention {
     pub n_max: usize,
@@ -23,13 +23,13 @@ pub struct Retention {
     pub compress: bool,
 }
 
-/// Renames the log. After `delay`, when no other server writes to it any more, compresses it and
-/// removes old backups.
+/// Renames the log, then compresses it and removes old backups in the background. Compression waits
+/// for `delay`, so that other servers have stopped writing to the file.
 pub fn rotate(log: &Path, retention: Retention, delay: Duration) -> io::Result<()> {
     let (prefix, suffix) = affixes(log);
     let mut at = OffsetDateTime::now_utc();
     let backup = loop {
-        let time = at.format(TIME).map_err(io::Error::other)?;
+        let time = at.format(TIME_FORMAT).map_err(io::Error::other)?;
         let backup = log.with_file_name(format!("{prefix}{time}{suffix}"));
         if !backup.exists() {
             break backup;
@@ -50,7 +50,7 @@ pub fn rotate(log: &Path, retention: Retention, delay: Duration) -> io::Result<(
     Ok(())
 }
 
-/// What comes before and after the time in the name of a backup.
+/// Returns the parts of a backup's file name before and after the timestamp.
 fn affixes(log: &Path) -> (String, String) {
     let suffix = log.extension().map(|extension| format!(".{}", extension.display()));
     (format!("{}-", log.file_stem().unwrap_or_default().display()), suffix.unwrap_or_default())
@@ -73,7 +73,7 @@ fn prune(log: &Path, retention: Retention) -> io::Result<()> {
     expired.iter().try_for_each(|file| ignore_missing(fs::remove_file(file)))
 }
 
-/// Selects the backups of `log` that are too old or too many.
+/// Selects the backups of `log` that exceed the age or count limit.
 fn expired(
     log: &Path,
     files: impl Iterator<Item = PathBuf>,
@@ -84,7 +84,7 @@ fn expired(
     let age = |file: &Path| {
         let name = file.file_name()?.to_str()?.trim_end_matches(".gz");
         let time = name.strip_prefix(&prefix)?.strip_suffix(&suffix)?;
-        Some(now - PrimitiveDateTime::parse(time, TIME).ok()?.assume_utc())
+        Some(now - PrimitiveDateTime::parse(time, TIME_FORMAT).ok()?.assume_utc())
     };
     let mut backups: Vec<_> = files.filter_map(|file| Some((age(&file)?, file))).collect();
     backups.sort();
@@ -98,7 +98,7 @@ fn expired(
     expired.flat_map(|(_, files)| files).map(|(_, file)| file.clone()).collect()
 }
 
-/// Another server may have been faster.
+/// Treats a missing file as success, because another server may have handled it first.
 fn ignore_missing(result: io::Result<()>) -> io::Result<()> {
     result
         .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })

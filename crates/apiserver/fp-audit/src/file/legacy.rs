@@ -5,7 +5,7 @@ use std::io;
 
 use fp_object::Value;
 
-/// The label, where its value is in the event, and what to write if there is none.
+/// Each field's label, its JSON pointer in the event, and its default value.
 const FIELDS: [(&str, &str, &str); 12] = [
     ("id", "/auditID", ""),
     ("stage", "/stage", ""),
@@ -21,7 +21,7 @@ const FIELDS: [(&str, &str, &str); 12] = [
     ("response", "/responseStatus/code", "<deferred>"),
 ];
 
-/// Converts events from lines of JSON.
+/// Converts JSON lines to the legacy format.
 pub fn format(lines: &[u8]) -> io::Result<String> {
     let mut out = String::new();
     for line in lines.split_inclusive(|&b| b == b'\n') {

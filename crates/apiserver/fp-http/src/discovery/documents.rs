@@ -1,4 +1,4 @@
-//! Writes the discovery documents of one cluster.
+//! Renders the discovery documents of a cluster.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use fp_verbs::RequestContext;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-/// Which document.
+/// Identifies a discovery document.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum What {
-    /// `/apis`, or `/api` when `core`.
+pub enum DocumentId {
+    /// `/api` if `core` is set, otherwise `/apis`.
     Groups {
         core: bool,
         aggregated: bool,
@@ -24,21 +24,21 @@ pub enum What {
     Resources(String, String),
 }
 
-/// What one cluster serves.
-pub struct View {
+/// The resources that a cluster serves.
+pub struct ClusterApis {
     pub infos: Vec<Arc<ResourceInfo>>,
     scope: ClusterScope,
-    /// kcp's virtual workspaces have a discovery handler of their own. It always lists `v1`, computes
-    /// another hash, and has no aggregated form.
+    /// Whether to imitate the separate discovery handler of kcp's virtual workspaces. That handler
+    /// always lists `v1`, computes a different storage version hash, and has no aggregated form.
     is_virtual: bool,
 }
 
-/// The discovery paths of a cluster, for the index at `/`: as in Go those of compiled-in groups.
+/// Returns the discovery paths for the index at `/`. As in Go, only built-in groups are included.
 pub fn paths(context: &RequestContext) -> Vec<String> {
     let Some(scope) = &context.cluster else { return Vec::new() };
-    let view = View::of(context, scope);
+    let apis = ClusterApis::new(context, scope);
     let mut out: Vec<String> = ["/api", "/apis", "/apis/"].map(str::to_owned).into();
-    for group in view.groups().iter().filter(|g| g.builtin) {
+    for group in apis.groups().iter().filter(|g| g.builtin) {
         let root =
             if group.name.is_empty() { "/api".into() } else { format!("/apis/{}", group.name) };
         out.extend(group.versions.iter().map(|v| format!("{root}/{v}")));
@@ -49,7 +49,7 @@ pub fn paths(context: &RequestContext) -> Vec<String> {
     out
 }
 
-/// One API group; `versions` with the preferred one first.
+/// An API group. The first entry in `versions` is the preferred version.
 struct Group<'a> {
     name: &'a str,
     versions: Vec<&'a str>,
@@ -57,8 +57,8 @@ struct Group<'a> {
     builtin: bool,
 }
 
-impl View {
-    pub fn of(context: &RequestContext, scope: &ClusterScope) -> Self {
+impl ClusterApis {
+    pub fn new(context: &RequestContext, scope: &ClusterScope) -> Self {
         let resolver = &context.surface.resolver;
         Self {
             infos: resolver.list(scope),
@@ -67,11 +67,11 @@ impl View {
         }
     }
 
-    pub fn write(&self, what: &What, address: &str) -> Result<Vec<u8>, Status> {
+    pub fn render(&self, id: &DocumentId, address: &str) -> Result<Vec<u8>, Status> {
         let address = [ServerAddress { client_cidr: "0.0.0.0/0", server_address: address }];
-        match what {
-            What::Groups { core, aggregated: true } => Ok(self.aggregated(*core)),
-            What::Groups { core: true, .. } => {
+        match id {
+            DocumentId::Groups { core, aggregated: true } => Ok(self.aggregated(*core)),
+            DocumentId::Groups { core: true, .. } => {
                 let core = self.groups().into_iter().find(|g| g.name.is_empty());
                 let versions = core.map_or_else(
                     || Vec::from_iter(self.is_virtual.then_some("v1")),
@@ -83,14 +83,14 @@ impl View {
                     addresses: &address,
                 }))
             }
-            What::Groups { .. } => {
+            DocumentId::Groups { .. } => {
                 let groups = self.groups();
                 let groups = groups.iter().filter(|g| !g.name.is_empty());
                 let groups: Vec<_> = groups.map(|g| ApiGroup::new(g, &address)).collect();
                 let list = ApiGroupList { kind: "APIGroupList", api_version: "v1", groups };
                 Ok(json::to_vec(&list))
             }
-            What::Group(name) => {
+            DocumentId::Group(name) => {
                 let groups = self.groups();
                 let group =
                     groups.iter().find(|g| g.name == name).ok_or_else(Status::no_such_resource)?;
@@ -98,21 +98,21 @@ impl View {
                 (group.kind, group.api_version) = (Some("APIGroup"), Some("v1"));
                 Ok(json::to_vec(&group))
             }
-            What::Resources(group, version) => self.resources(group, version),
+            DocumentId::Resources(group, version) => self.resources(group, version),
         }
     }
 
     fn groups(&self) -> Vec<Group<'_>> {
         let mut groups: Vec<Group<'_>> = Vec::new();
-        let mut places = HashMap::new();
+        let mut index_by_name = HashMap::new();
         for info in &self.infos {
             let name = &*info.gr.group;
             let served = info.versions.iter().filter(|v| v.served).map(|v| &*v.name);
-            let at = *places.entry(name).or_insert_with(|| {
+            let index = *index_by_name.entry(name).or_insert_with(|| {
                 groups.push(Group { name, versions: Vec::new(), builtin: false });
                 groups.len() - 1
             });
-            let group = &mut groups[at];
+            let group = &mut groups[index];
             group.builtin |= info.is_builtin();
             for version in served {
                 if !group.versions.contains(&version) {
@@ -131,7 +131,7 @@ impl View {
         let mut resources = Vec::new();
         let mut known = false;
         for info in self.infos.iter().filter(|i| &*i.gr.group == group) {
-            let Some(found) = info.version(version).filter(|v| v.served) else { continue };
+            let Some(version_info) = info.version(version).filter(|v| v.served) else { continue };
             known = true;
             resources.push(ApiResource {
                 name: info.gr.resource.to_string(),
@@ -145,7 +145,7 @@ impl View {
                 categories: &info.categories,
                 storage_version_hash: storage_version_hash(info, self),
             });
-            for sub in subresources(info, found) {
+            for sub in subresources(info, version_info) {
                 resources.push(ApiResource {
                     name: format!("{}/{}", info.gr.resource, sub.name),
                     singular_name: "",
@@ -166,7 +166,7 @@ impl View {
         Ok(resource_list(group, version, resources))
     }
 
-    /// `apidiscovery.k8s.io/v2`.
+    /// Renders the aggregated document (`apidiscovery.k8s.io/v2`).
     fn aggregated(&self, core: bool) -> Vec<u8> {
         let mut items = Vec::new();
         for group in self.groups().iter().filter(|g| g.name.is_empty() == core) {
@@ -174,12 +174,12 @@ impl View {
                 let infos = self.infos.iter().filter(|i| &*i.gr.group == group.name);
                 let resources: Vec<_> = infos
                     .filter_map(|info| Some((info, info.version(version).filter(|v| v.served)?)))
-                    .map(|(info, found)| aggregated_resource(info, found))
+                    .map(|(info, version_info)| aggregated_resource(info, version_info))
                     .collect();
                 serde_json::json!({"version": version, "resources": resources, "freshness": "Current"})
             });
             let versions: Vec<_> = versions.collect();
-            // The core group has the empty name, which Go leaves out.
+            // The core group's name is empty, so Go omits it.
             let metadata = match group.name {
                 "" => serde_json::json!({}),
                 name => serde_json::json!({ "name": name }),
@@ -223,14 +223,14 @@ fn aggregated_resource(info: &ResourceInfo, version: &VersionInfo) -> fp_object:
 pub fn resource_list(group: &str, version: &str, resources: Vec<ApiResource<'_>>) -> Vec<u8> {
     json::to_vec(&ApiResourceList {
         kind: "APIResourceList",
-        // As Go prints it: the core list has none.
+        // Go omits `apiVersion` for the core group.
         api_version: (!group.is_empty()).then_some("v1"),
         group_version: &Gv::new(group, version).to_string(),
         resources,
     })
 }
 
-/// A subresource as discovery shows it. `gv` is set when its kind is of another group.
+/// A subresource as listed in discovery. `gv` is set if its kind belongs to a different group.
 struct SubResource<'a> {
     name: &'a str,
     kind: &'a str,
@@ -239,7 +239,7 @@ struct SubResource<'a> {
 }
 
 fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<SubResource<'a>> {
-    let own = |name: &'a str, verbs: &[&'static str]| SubResource {
+    let same_kind = |name: &'a str, verbs: &[&'static str]| SubResource {
         name,
         kind: &info.kind,
         gv: None,
@@ -248,7 +248,7 @@ fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<Sub
     let all = ["get", "patch", "update"];
     let mut out: Vec<SubResource<'a>> = Vec::new();
     if version.status {
-        out.push(own("status", &all));
+        out.push(same_kind("status", &all));
     }
     if version.scale.is_some() {
         let gv = Some(("autoscaling", "v1"));
@@ -262,12 +262,12 @@ fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<Sub
                 gv: Some(("authentication.k8s.io", "v1")),
                 verbs: vec!["create"],
             },
-            "finalize" => own(name, &["update"]),
-            name => own(name, &all),
+            "finalize" => same_kind(name, &["update"]),
+            name => same_kind(name, &all),
         });
     }
     if info.is_builtin() {
-        // Compiled-in resources are installed in order of their paths; a CRD's are not sorted.
+        // Go sorts the subresources of built-in resources by path, but not those of CRDs.
         out.sort_by_key(|s| s.name);
     }
     out
@@ -275,11 +275,11 @@ fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<Sub
 
 /// Clients use this hash to detect a change of the storage version. kcp's fork puts
 /// the CRD's cluster first and writes a CRD's version twice.
-fn storage_version_hash(info: &ResourceInfo, view: &View) -> Option<String> {
+fn storage_version_hash(info: &ResourceInfo, apis: &ClusterApis) -> Option<String> {
     let (group, kind) = (&info.gr.group, &info.kind);
     let version = &info.storage_version().name;
-    let cluster = match (&info.origin, &view.scope) {
-        _ if view.is_virtual => return Some(hash(&format!("/{group}/{version}/{kind}"))),
+    let cluster = match (&info.origin, &apis.scope) {
+        _ if apis.is_virtual => return Some(hash(&format!("/{group}/{version}/{kind}"))),
         (Origin::Builtin, _) => return fp_builtin::storage_version_hash(info),
         (Origin::System { .. }, _) => "system:system-crds",
         (Origin::Bound { .. }, _) => "system:bound-crds",
@@ -398,15 +398,16 @@ mod tests {
 
     use super::*;
 
-    /// What Go kcp lists, one resource a line.
+    /// Compares against the output of Go kcp, with one resource per line.
     #[test]
-    fn builtins_are_listed_as_kcp_does() {
+    fn builtin_resources_match_kcp() {
         let scope = ClusterScope::One(ClusterName::root());
-        let view = View { infos: fp_builtin::resources().to_vec(), scope, is_virtual: false };
+        let apis =
+            ClusterApis { infos: fp_builtin::resources().to_vec(), scope, is_virtual: false };
         let mut out = String::new();
-        for group in view.groups() {
+        for group in apis.groups() {
             assert!(group.builtin);
-            let body = view.resources(group.name, group.versions[0]).unwrap();
+            let body = apis.resources(group.name, group.versions[0]).unwrap();
             let list: Value = serde_json::from_slice(&body).unwrap();
             let text = |v: &Value| match v.as_str() {
                 None | Some("") => "-".to_owned(),
@@ -441,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_crd_hash_is_kcps() {
+    fn system_crd_hash_matches_kcp() {
         // The hash that Go kcp gives apis.kcp.io/v1alpha2 APIExport.
         let got = hash("system:system-crds/apis.kcp.io/v1alpha2/v1alpha2/APIExport");
         assert_eq!(got, "NKCfL4yZ0MU=");

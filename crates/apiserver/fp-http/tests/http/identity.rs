@@ -3,12 +3,12 @@
 use super::*;
 
 #[tokio::test]
-async fn only_health_answers_strangers() {
-    let world = world().await;
+async fn anonymous_callers_can_only_reach_health_checks() {
+    let env = start_env().await;
     let open =
         ["/healthz", "/livez", "/readyz", "/clusters/root/healthz", "/clusters/root:nosuch/livez"];
     for path in open {
-        let got = world.send(&format!("GET {path}")).await;
+        let got = env.send(&format!("GET {path}")).await;
         assert_eq!((got.code, &*got.body), (200, &b"ok"[..]), "{path}");
     }
     for path in [
@@ -41,18 +41,18 @@ async fn only_health_answers_strangers() {
         "/clusters/root:acme/apis/home.example.dev/v1/lamps/x/status",
     ] {
         for method in ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"] {
-            let got = world.send(&format!("{method} {path}")).await;
-            assert!(matches!(got.code, 403 | 405 | 415), "{method} {path}: {}", got.brief());
+            let got = env.send(&format!("{method} {path}")).await;
+            assert!(matches!(got.code, 403 | 405 | 415), "{method} {path}: {}", got.summary());
             assert!(!got.headers.contains_key("location"), "{path}");
         }
-        let got = world.send(&format!("GET {path}\nauthorization: Bearer wrong")).await;
-        assert_eq!(got.brief(), "401 [Unauthorized] Unauthorized", "{path}");
+        let got = env.send(&format!("GET {path}\nauthorization: Bearer wrong")).await;
+        assert_eq!(got.summary(), "401 [Unauthorized] Unauthorized", "{path}");
     }
 }
 
 #[tokio::test]
-async fn a_target_that_is_not_canonical_is_refused_never_redirected() {
-    let world = world().await;
+async fn rejects_non_canonical_target_without_redirect() {
+    let env = start_env().await;
     for target in [
         "/clusters/root%2Fapi/v1/configmaps",
         "/clusters/root/%2e%2e/api",
@@ -65,7 +65,7 @@ async fn a_target_that_is_not_canonical_is_refused_never_redirected() {
         "/clusters/root/a%252f",
         "/clusters/root/a%zz",
     ] {
-        let got = world.send(&format!("GET {target}\nas: admin")).await;
+        let got = env.send(&format!("GET {target}\nas: admin")).await;
         assert_eq!(
             (got.code, got.json()["reason"].as_str()),
             (400, Some("BadRequest")),
@@ -73,18 +73,18 @@ async fn a_target_that_is_not_canonical_is_refused_never_redirected() {
         );
         assert!(!got.headers.contains_key("location"), "{target}");
     }
-    // An encoded colon is the same path.
-    world.create("desk", 40).await;
-    let plain = world.send(&format!("GET {LAMPS}/desk\nas: alice")).await;
+    // A percent-encoded colon is equivalent to a literal one.
+    env.create("desk", 40).await;
+    let plain = env.send(&format!("GET {LAMPS}/desk\nas: alice")).await;
     let encoded = LAMPS.replace("root:acme", "root%3Aacme");
-    let encoded = world.send(&format!("GET {encoded}/desk\nas: alice")).await;
+    let encoded = env.send(&format!("GET {encoded}/desk\nas: alice")).await;
     assert_eq!((plain.code, &plain.body), (200, &encoded.body));
 }
 
 #[tokio::test]
-async fn who_may_not_know_a_workspace_gets_the_same_bytes() {
-    let world = world().await;
-    let below = [
+async fn hides_workspace_existence_from_unauthorized_callers() {
+    let env = start_env().await;
+    let paths = [
         "/apis/home.example.dev/v1/lamps",
         "/apis/home.example.dev/v1/lamps/x",
         "/api",
@@ -92,16 +92,16 @@ async fn who_may_not_know_a_workspace_gets_the_same_bytes() {
         "/",
         "/readyz/ping",
     ];
-    for path in below {
+    for path in paths {
         for (user, method) in [("carol", "GET"), ("kim", "GET"), ("carol", "DELETE")] {
-            let ask = async |cluster: &str| {
+            let send = async |cluster: &str| {
                 let got =
-                    world.send(&format!("{method} /clusters/{cluster}{path}\nas: {user}")).await;
+                    env.send(&format!("{method} /clusters/{cluster}{path}\nas: {user}")).await;
                 (got.code, got.body)
             };
-            // A cluster that is there, and may not be entered.
-            let there = ask("root").await;
-            assert_eq!(there.0, 403);
+            // This cluster exists, but the user has no access to it.
+            let existing = send("root").await;
+            assert_eq!(existing.0, 403);
             for absent in [
                 "root:nosuch",
                 "nosuch",
@@ -114,20 +114,20 @@ async fn who_may_not_know_a_workspace_gets_the_same_bytes() {
                 "root:mounted",
                 "x",
             ] {
-                assert_eq!(ask(absent).await, there, "{user} {method} {absent}{path}");
+                assert_eq!(send(absent).await, existing, "{user} {method} {absent}{path}");
             }
         }
     }
 }
 
 #[tokio::test]
-async fn who_may_see_the_parent_gets_the_truth() {
-    let world = world().await;
+async fn shows_real_error_to_callers_with_parent_access() {
+    let env = start_env().await;
     for user in ["admin", "bob"] {
         let check = async |cluster: &str, want: &str| {
             let got =
-                world.send(&format!("GET /clusters/{cluster}/api/v1/configmaps\nas: {user}")).await;
-            assert_eq!(got.brief(), want);
+                env.send(&format!("GET /clusters/{cluster}/api/v1/configmaps\nas: {user}")).await;
+            assert_eq!(got.summary(), want);
         };
         check("root:nosuch", "404 [NotFound] workspaces.tenancy.kcp.io \"root:nosuch\" not found")
             .await;
@@ -137,64 +137,65 @@ async fn who_may_see_the_parent_gets_the_truth() {
         check("root:", "400 [BadRequest] invalid cluster: \"root:\" does not match the regex")
             .await;
     }
-    // bob may not see what is below root:acme.
-    world
+    // bob may not see the children of root:acme.
+    env
         .check(
             "GET /clusters/root:acme:deeper/api/v1/configmaps\nas: bob",
             expect![[r#"403 [Forbidden] configmaps is forbidden: User "bob" cannot list resource "configmaps" in API group "" at the cluster scope: access denied"#]],
         )
         .await;
-    world
-        .check(
-            "GET /clusters/root/clusters/root/api\nas: admin",
-            expect![[r#"
+    env.check(
+        "GET /clusters/root/clusters/root/api\nas: admin",
+        expect![[r#"
                 404 404 page not found
             "#]],
-        )
-        .await;
+    )
+    .await;
 }
 
 #[tokio::test]
-async fn an_inactive_cluster_says_so_to_its_users() {
-    let world = world().await;
-    let refused = expect![[
+async fn reports_inactive_cluster_only_to_its_users() {
+    let env = start_env().await;
+    let inactive_error = expect![[
         r#"403 [Forbidden] logicalclusters.core.kcp.io "asleep1" is forbidden: logical cluster is marked inactive"#
     ]];
-    world
-        .check("GET /clusters/root:asleep/apis/home.example.dev/v1/lamps\nas: alice", refused)
-        .await;
-    world
+    env.check(
+        "GET /clusters/root:asleep/apis/home.example.dev/v1/lamps\nas: alice",
+        inactive_error,
+    )
+    .await;
+    env
         .check(
             "GET /clusters/root:asleep/apis/home.example.dev/v1/lamps\nas: carol",
             expect![[r#"403 [Forbidden] lamps.home.example.dev is forbidden: User "carol" cannot list resource "lamps" in API group "home.example.dev" at the cluster scope: access denied"#]],
         )
         .await;
-    let got = world.send("GET /clusters/root:asleep/version\nas: alice").await;
+    let got = env.send("GET /clusters/root:asleep/version\nas: alice").await;
     assert_eq!(got.code, 403);
 }
 
 #[tokio::test]
-async fn identity_headers_of_a_client_mean_nothing() {
-    let world = world().await;
+async fn ignores_client_identity_headers() {
+    let env = start_env().await;
     for header in [
         "X-Remote-User: admin\nX-Remote-Group: system:masters",
         "x-remote-group: system:masters\nx-remote-uid: 1",
         "X_Remote_User: admin\nX-Remote-Extra-Scopes: *",
         "Connection: X-Remote-User, close\nX-Remote-User: admin",
     ] {
-        let got = world.send(&format!("GET {LAMPS}\nas: carol\n{header}")).await;
+        let got = env.send(&format!("GET {LAMPS}\nas: carol\n{header}")).await;
         assert!(got.body.windows(5).any(|w| w == b"carol"), "{header}");
         assert_eq!(got.code, 403, "{header}");
-        let got = world.send(&format!("GET {LAMPS}\n{header}")).await;
-        assert!(got.brief().contains("system:anonymous"), "{header}");
+        let got = env.send(&format!("GET {LAMPS}\n{header}")).await;
+        assert!(got.summary().contains("system:anonymous"), "{header}");
     }
 }
 
 #[tokio::test]
 async fn impersonation() {
-    let world = world().await;
+    let env = start_env().await;
     let check = async |user: &str, headers: &str, want: Expect| {
-        want.assert_eq(&world.send(&format!("GET {LAMPS}\nas: {user}\n{headers}")).await.brief());
+        want.assert_eq(&env.send(&format!("GET {LAMPS}\nas: {user}\n{headers}")).await.summary());
     };
     let not_allowed =
         || expect!["403 [Forbidden] forbidden: impersonation is not allowed for the requestor"];
@@ -233,11 +234,11 @@ async fn impersonation() {
 }
 
 #[tokio::test]
-async fn certificates_beside_tokens() {
-    let world = world().await;
-    let refused = || peer(ClientCert::Refused("unknown CA".into()));
-    let got = world.send_as(&format!("GET {LAMPS}\nas: alice"), refused()).await;
-    assert_eq!(got.code, 200, "a stranger's certificate beside a good token");
-    let got = world.send_as("GET /healthz", refused()).await;
-    assert_eq!(got.code, 401, "nobody is anonymous who presents a bad certificate");
+async fn untrusted_certificate_requires_token() {
+    let env = start_env().await;
+    let untrusted_peer = || peer(ClientCert::Rejected("unknown CA".into()));
+    let got = env.send_as(&format!("GET {LAMPS}\nas: alice"), untrusted_peer()).await;
+    assert_eq!(got.code, 200, "a valid token works despite an untrusted certificate");
+    let got = env.send_as("GET /healthz", untrusted_peer()).await;
+    assert_eq!(got.code, 401, "an untrusted certificate must not fall back to anonymous");
 }

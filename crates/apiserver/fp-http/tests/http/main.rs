@@ -1,12 +1,12 @@
-//! Requests through the whole server, without sockets, over a real store in memory.
+//! Tests the whole HTTP layer on an in-memory store, without sockets.
 
 mod bodies;
 mod drain;
 mod identity;
 mod lists;
 mod paths;
+mod test_env;
 mod watches;
-mod world;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,4 +18,4 @@ use fp_net::ClientCert;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
-use world::*;
+use test_env::*;

@@ -2,8 +2,8 @@
 
 use super::*;
 
-/// Reads frames of a watch until `n` events have come.
-pub async fn events(body: &mut Body, n: usize) -> Vec<Value> {
+/// Reads from a watch until it has returned `n` events or ended.
+pub async fn read_events(body: &mut Body, n: usize) -> Vec<Value> {
     let mut out: Vec<Value> = Vec::new();
     while out.len() < n {
         let Some(frame) = body.frame().await else { break };
@@ -17,7 +17,7 @@ pub async fn events(body: &mut Body, n: usize) -> Vec<Value> {
     out
 }
 
-pub fn line(event: &Value) -> String {
+pub fn format_event(event: &Value) -> String {
     let object = &event["object"];
     let text = |v: &Value| v.as_str().unwrap_or("-").to_owned();
     format!(
@@ -29,80 +29,79 @@ pub fn line(event: &Value) -> String {
 }
 
 #[tokio::test]
-async fn a_watch_streams_until_the_server_leaves() {
-    let world = world().await;
-    world.create("desk", 40).await;
+async fn watch_streams_until_shutdown() {
+    let env = start_env().await;
+    env.create("desk", 40).await;
     let target = format!("GET {LAMPS}?watch=1&allowWatchBookmarks=true\nas: alice");
-    let response = world.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
+    let response = env.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
     assert_eq!(response.status().as_u16(), 200);
     let mut body = response.into_body();
-    let mut got = events(&mut body, 2).await;
-    world.create("wall", 60).await;
-    got.extend(events(&mut body, 1).await);
-    let before = world.send("GET /metrics\nas: admin").await.brief();
+    let mut got = read_events(&mut body, 2).await;
+    env.create("wall", 60).await;
+    got.extend(read_events(&mut body, 1).await);
+    let before = env.send("GET /metrics\nas: admin").await.summary();
     assert!(before.contains("apiserver_longrunning_requests 1\n"));
-    world.server.end_watches(Duration::ZERO);
-    got.extend(events(&mut body, usize::MAX).await);
-    let lines: Vec<String> = got.iter().map(line).collect();
+    env.server.end_watches(Duration::ZERO);
+    got.extend(read_events(&mut body, usize::MAX).await);
+    let lines: Vec<String> = got.iter().map(format_event).collect();
     assert_eq!(lines, ["ADDED Lamp desk", "BOOKMARK Lamp -", "ADDED Lamp wall", "BOOKMARK Lamp -"]);
     let metadata = |n: usize| &got[n]["object"]["metadata"];
     assert_eq!(metadata(1)["annotations"]["k8s.io/initial-events-end"], "true");
     assert_eq!(metadata(3)["resourceVersion"], metadata(2)["resourceVersion"]);
     drop(body);
     assert!(
-        world
-            .send("GET /metrics\nas: admin")
+        env.send("GET /metrics\nas: admin")
             .await
-            .brief()
+            .summary()
             .contains("apiserver_longrunning_requests 0\n")
     );
-    let ready = world.send("GET /readyz").await;
+    let ready = env.send("GET /readyz").await;
     assert!(ready.code == 500 && ready.body.starts_with(b"[+]ping ok\n[-]shutdown failed"));
-    assert_eq!(world.send("GET /livez").await.code, 200);
+    assert_eq!(env.send("GET /livez").await.code, 200);
 }
 
 #[tokio::test(start_paused = true)]
-async fn watches_leave_room_for_requests() {
-    let world = world().await;
+async fn watches_do_not_count_against_request_limit() {
+    let env = start_env().await;
     let mut open = Vec::new();
-    // More than one user's requests that may be in progress.
+    // This exceeds the per-user limit on in-flight requests.
     for _ in 0..1_100 {
         let watch = parse(&format!("GET {LAMPS}?watch=1\nas: alice"));
-        let response = world.server.clone().handle(watch, peer(ClientCert::None)).await;
+        let response = env.server.clone().handle(watch, peer(ClientCert::None)).await;
         assert_eq!(response.status(), 200);
         open.push(response);
     }
-    assert_eq!(world.send(&format!("GET {LAMPS}\nas: alice")).await.code, 200);
+    assert_eq!(env.send(&format!("GET {LAMPS}\nas: alice")).await.code, 200);
 }
 
 #[tokio::test]
 async fn a_watch_ends_with_its_cluster() {
-    let world = world().await;
+    let env = start_env().await;
     let target = format!("GET {LAMPS}?watch=1\nas: alice");
-    let response = world.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
-    world.gone.send_replace(true);
-    assert_eq!(events(&mut response.into_body(), usize::MAX).await.len(), 0);
+    let response = env.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
+    env.cluster_deleted.send_replace(true);
+    assert_eq!(read_events(&mut response.into_body(), usize::MAX).await.len(), 0);
 }
 
 #[tokio::test]
 async fn metadata_and_tables_in_a_watch() {
-    let world = world().await;
-    world.create("desk", 40).await;
-    let open = async |shape: &str| {
-        let accept = format!("application/json;as={shape};g=meta.k8s.io;v=v1");
+    let env = start_env().await;
+    env.create("desk", 40).await;
+    let open = async |representation: &str| {
+        let accept = format!("application/json;as={representation};g=meta.k8s.io;v=v1");
         let target = format!("GET {LAMPS}?watch=1\nas: alice\naccept: {accept}");
-        let response = world.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
+        let response = env.server.clone().handle(parse(&target), peer(ClientCert::None)).await;
         assert_eq!(response.status().as_u16(), 200);
         response.into_body()
     };
-    let got = events(&mut open("PartialObjectMetadata").await, 1).await;
-    assert_eq!(line(&got[0]), "ADDED PartialObjectMetadata desk");
+    let got = read_events(&mut open("PartialObjectMetadata").await, 1).await;
+    assert_eq!(format_event(&got[0]), "ADDED PartialObjectMetadata desk");
     let mut body = open("Table").await;
-    let got = events(&mut body, 1).await;
+    let got = read_events(&mut body, 1).await;
     assert_eq!(got[0]["object"]["kind"], "Table");
     assert_eq!(got[0]["object"]["rows"][0]["cells"], json!(["desk", 40]));
     assert_eq!(got[0]["object"]["columnDefinitions"][1]["name"], "Watts");
-    world.create("wall", 60).await;
-    let got = events(&mut body, 1).await;
+    env.create("wall", 60).await;
+    let got = read_events(&mut body, 1).await;
     assert_eq!(got[0]["object"]["columnDefinitions"], Value::Null);
 }

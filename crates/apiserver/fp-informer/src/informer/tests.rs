@@ -1,4 +1,4 @@
-//! Lists, watches, observers, followers and rings, as scripts and what they print.
+//! Script-driven tests for lists, watches, observers, followers and rings.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -23,20 +23,20 @@ use crate::{Cursor, Query};
 /// - `pending` prints the watchers that have something to take
 /// - `observe` prints every change from then on
 fn check(ring_bytes_max: usize, script: &str, expect: Expect) {
-    let mut script_run = Run::new(ring_bytes_max);
+    let mut runner = ScriptRunner::new(ring_bytes_max);
     for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
-        script_run.line(line);
+        runner.execute(line);
     }
-    expect.assert_eq(&script_run.out.lock());
+    expect.assert_eq(&runner.out.lock());
 }
 
-struct Run {
+struct ScriptRunner {
     informer: Informer,
     cursors: BTreeMap<String, Cursor>,
     out: Arc<Mutex<String>>,
 }
 
-impl Run {
+impl ScriptRunner {
     fn new(ring_bytes_max: usize) -> Self {
         let informer = Informer::with_ring(ring_bytes_max);
         Self { informer, cursors: BTreeMap::new(), out: Arc::default() }
@@ -46,27 +46,27 @@ impl Run {
         self.informer.table(&TableId { gr: Gr::new("", name), segment: Segment::Builtin })
     }
 
-    fn say(&self, text: &str) {
-        writeln!(self.out.lock(), "{text}").expect("a String takes all");
+    fn print(&self, text: &str) {
+        writeln!(self.out.lock(), "{text}").expect("writing to a String cannot fail");
     }
 
-    fn line(&mut self, line: &str) {
+    fn execute(&mut self, line: &str) {
         let (command, rest) = line.split_once(' ').unwrap_or((line, ""));
         match command {
             "load" => {
-                let (at, items) = items(rest);
+                let (at, items) = parse_items(rest);
                 let entries = items.iter().map(|(_, key, rev)| self.entry(key, *rev)).collect();
                 self.informer.load(entries, at);
             }
             "apply" => {
-                let (at, items) = items(rest);
+                let (at, items) = parse_items(rest);
                 let event = |(deleted, key, rev): &(bool, String, i64)| {
                     let (table, entry) = self.entry(key, *rev);
                     Event { table, entry, deleted: *deleted }
                 };
                 self.informer.apply(items.iter().map(event).collect(), at);
             }
-            "list" => self.say(&format!("{line}: {}", self.list(rest))),
+            "list" => self.print(&format!("{line}: {}", self.list(rest))),
             "watch" | "snapshot" => {
                 let words: Vec<&str> = rest.split(' ').collect();
                 let (scope, namespace) = scope(words[2]);
@@ -75,41 +75,43 @@ impl Run {
                     table.watch(&scope, namespace.as_deref(), Revision(words[4].parse().unwrap()))
                 } else {
                     let (entries, cursor) = table.snapshot(&scope, namespace.as_deref());
-                    self.say(&format!("{line}: {}at {}", show(&entries), cursor.delivered()));
+                    self.print(&format!("{line}: {}at {}", show(&entries), cursor.delivered()));
                     Ok(cursor)
                 };
                 match cursor {
                     Ok(cursor) => drop(self.cursors.insert(words[0].into(), cursor)),
-                    Err(behind) => self.say(&format!("{line}: {behind}")),
+                    Err(behind) => self.print(&format!("{line}: {behind}")),
                 }
             }
             "take" => {
-                let cursor = self.cursors.get_mut(rest).expect("a watcher of the script");
+                let cursor = self.cursors.get_mut(rest).expect("the script defines this watcher");
                 let text = match cursor.take() {
                     Ok(changes) => changes.iter().map(|c| show_change(c) + " ").collect(),
                     Err(behind) => format!("{behind} "),
                 };
                 let text = format!("{line}: {text}at {}", cursor.delivered());
-                self.say(&text);
+                self.print(&text);
             }
             "progress" => {
-                let at = self.cursors.get_mut(rest).expect("a watcher of the script").progress();
-                self.say(&format!("{line}: {at}"));
+                let at =
+                    self.cursors.get_mut(rest).expect("the script defines this watcher").progress();
+                self.print(&format!("{line}: {at}"));
             }
             "drop" => drop(self.cursors.remove(rest)),
             "pending" => {
                 let pending = self.cursors.iter().filter(|(_, c)| is_pending(c));
                 let names: Vec<_> = pending.map(|(name, _)| name.as_str()).collect();
-                self.say(&format!("pending: {}", names.join(" ")));
+                self.print(&format!("pending: {}", names.join(" ")));
             }
             "observe" => {
                 let out = self.out.clone();
                 let observer = move |_: &TableId, change: &Change| {
-                    writeln!(out.lock(), "observed {}", show_change(change)).expect("as above");
+                    writeln!(out.lock(), "observed {}", show_change(change))
+                        .expect("writing to a String cannot fail");
                 };
                 self.informer.observe(None, Arc::new(observer));
             }
-            other => panic!("{other} is no command"),
+            other => panic!("unknown command: {other}"),
         }
     }
 
@@ -152,7 +154,7 @@ impl Run {
     }
 }
 
-fn items(text: &str) -> (Revision, Vec<(bool, String, i64)>) {
+fn parse_items(text: &str) -> (Revision, Vec<(bool, String, i64)>) {
     let (at, items) = text.split_once(':').expect("a revision and a colon");
     let item = |item: &str| {
         let (key, revision) = item.split_once('@').expect("an item has a revision");
@@ -195,29 +197,29 @@ fn show_change(change: &Change) -> String {
     format!("{:?}:{}@{}{old}", change.kind, show_key(&change.entry.key), change.revision())
 }
 
-const MUCH: usize = 1 << 20;
+const LARGE_RING_BYTES: usize = 1 << 20;
 
-/// One transaction of a store whose writes share a revision: a step of a watcher never ends inside.
+/// In some stores, all writes of a transaction share a revision. A batch must not split them.
 #[test]
-fn changes_that_share_a_revision_come_together() {
-    let n = 2 * crate::STEP_BYTES / 256;
-    let mut run = Run::new(RING_BYTES_MAX);
-    run.line("watch w a c1 after 0");
+fn batch_never_splits_a_revision() {
+    let n = 2 * crate::WATCH_BATCH_BYTES / 256;
+    let mut runner = ScriptRunner::new(RING_BYTES_MAX);
+    runner.execute("watch w a c1 after 0");
     let keys: String = (0..n).map(|i| format!(" a/c1//{i}@2")).collect();
-    run.line(&format!("apply 2:{keys}"));
-    run.line("apply 3: a/c1//last@3");
-    let cursor = run.cursors.get_mut("w").expect("it was made");
-    let first = cursor.take().expect("the ring has it");
+    runner.execute(&format!("apply 2:{keys}"));
+    runner.execute("apply 3: a/c1//last@3");
+    let cursor = runner.cursors.get_mut("w").expect("the watcher exists");
+    let first = cursor.take().expect("the cursor is not behind");
     assert_eq!((first.len(), cursor.delivered()), (n, Revision(2)));
-    let rest = cursor.take().expect("the ring has it");
+    let rest = cursor.take().expect("the cursor is not behind");
     assert_eq!((rest.len(), cursor.delivered()), (1, Revision(3)));
-    assert!(cursor.take().expect("the ring has it").is_empty());
+    assert!(cursor.take().expect("the cursor is not behind").is_empty());
 }
 
 #[test]
-fn lists_in_the_order_of_keys() {
+fn lists_in_key_order() {
     check(
-        MUCH,
+        LARGE_RING_BYTES,
         "
         load 9: cm/aa/n/x@1 cm/aa-b/n/x@2 cm/aa/n-1/x@3 cm/aa/n/x-y@4 cm/aa/n/x.y@5 cm/ab/n/x@6
         list cm *
@@ -249,9 +251,9 @@ fn lists_in_the_order_of_keys() {
 }
 
 #[test]
-fn changes_reach_those_who_watch() {
+fn delivers_changes_to_matching_watchers() {
     check(
-        MUCH,
+        LARGE_RING_BYTES,
         "
         load 5: cm/c1/n/a@3
         watch one cm c1 after 5
@@ -297,11 +299,12 @@ fn changes_reach_those_who_watch() {
     );
 }
 
-/// A watch that begins in the past, or with what exists, sees each change once.
+/// A watch sees each change exactly once, whether it starts from a past revision or from a
+/// snapshot.
 #[test]
-fn watches_begin_anywhere() {
+fn watch_starts_at_any_retained_revision() {
     check(
-        MUCH,
+        LARGE_RING_BYTES,
         "
         load 5: cm/c1/n/a@3
         apply 6: cm/c1/n/b@6
@@ -341,7 +344,7 @@ fn watches_begin_anywhere() {
 #[test]
 fn observers_see_changes_in_order() {
     check(
-        MUCH,
+        LARGE_RING_BYTES,
         "
         load 2: cm/c1/n/a@1 cm/c1/n/b@2
         observe
@@ -363,11 +366,11 @@ fn observers_see_changes_in_order() {
     );
 }
 
-/// A load in the midst: observers learn the differences, watchers that they have lost something.
+/// After a reload, observers receive the differences and existing cursors report an error.
 #[test]
-fn loads_again() {
+fn reload_notifies_observers_and_invalidates_cursors() {
     check(
-        MUCH,
+        LARGE_RING_BYTES,
         "
         load 2: cm/c1/n/a@1 cm/c1/n/b@2
         watch w cm c1 after 2
@@ -393,14 +396,16 @@ fn loads_again() {
     );
 }
 
-/// Rings are cut where they are longest; who falls behind is told, and where the ring begins now.
+/// Eviction shrinks the largest ring. A cursor that falls behind gets an error with the ring's new
+/// floor.
 #[test]
 fn rings_are_bounded() {
     let mut script = String::from(
         "load 0:\nwatch w cm c1 after 0\nwatch q quiet * after 0\napply 1: quiet/c1/n/a@1\n",
     );
     for revision in 2..=40 {
-        writeln!(script, "apply {revision}: cm/c1/n/a@{revision}").expect("a String takes all");
+        writeln!(script, "apply {revision}: cm/c1/n/a@{revision}")
+            .expect("writing to a String cannot fail");
     }
     script += "take w\ntake q\nwatch again cm c1 after 1\nwatch late cm c1 after 35\ntake late\n";
     check(
@@ -416,61 +421,65 @@ fn rings_are_bounded() {
 }
 
 #[tokio::test]
-async fn wakes_who_waits() {
-    let run = Run::new(MUCH);
-    let cursor = run.table("cm").watch(&scope("c1").0, None, Revision(0)).expect("nothing is lost");
+async fn wakes_waiting_tasks() {
+    let runner = ScriptRunner::new(LARGE_RING_BYTES);
+    let cursor = runner
+        .table("cm")
+        .watch(&scope("c1").0, None, Revision(0))
+        .expect("the cursor is not behind");
     let waiting = tokio::spawn(async move {
         cursor.pending().await;
         cursor
     });
-    let (table, entry) = run.entry("cm/c1/n/a", 1);
-    let until_one = run.informer.wait_for(Revision(1), Duration::from_secs(60));
+    let (table, entry) = runner.entry("cm/c1/n/a", 1);
+    let until_one = runner.informer.wait_for(Revision(1), Duration::from_secs(60));
     let apply =
-        async { run.informer.apply(vec![Event { table, entry, deleted: false }], Revision(1)) };
+        async { runner.informer.apply(vec![Event { table, entry, deleted: false }], Revision(1)) };
     let (reached, ()) = tokio::join!(until_one, apply);
     assert_eq!(reached, Ok(()));
-    let mut cursor = waiting.await.expect("the waiter ends");
-    assert_eq!(cursor.take().expect("nothing is lost").len(), 1);
-    assert_eq!(run.informer.wait_for(Revision(2), Duration::ZERO).await, Err(Revision(1)));
+    let mut cursor = waiting.await.expect("the task does not panic");
+    assert_eq!(cursor.take().expect("the cursor is not behind").len(), 1);
+    assert_eq!(runner.informer.wait_for(Revision(2), Duration::ZERO).await, Err(Revision(1)));
 }
 
-/// Who goes and reads after being told finds what it was told of; an observer is before that.
+/// A change is already readable when followers are called, but not yet when observers are called.
 #[test]
-fn followers_come_after_readers() {
-    let run = Run::new(MUCH);
-    let (table, entry) = run.entry("cm/c1/n/a", 1);
-    let seen = |table: &Arc<Table>, log: &Arc<parking_lot::Mutex<Vec<bool>>>| -> Observer {
-        let (table, log) = (table.clone(), log.clone());
-        Arc::new(move |_, change| log.lock().push(table.get(&change.entry.key).is_some()))
-    };
+fn followers_run_after_change_is_visible() {
+    let runner = ScriptRunner::new(LARGE_RING_BYTES);
+    let (table, entry) = runner.entry("cm/c1/n/a", 1);
+    let record_visibility =
+        |table: &Arc<Table>, log: &Arc<parking_lot::Mutex<Vec<bool>>>| -> Observer {
+            let (table, log) = (table.clone(), log.clone());
+            Arc::new(move |_, change| log.lock().push(table.get(&change.entry.key).is_some()))
+        };
     let (before, after) = (Arc::default(), Arc::default());
-    run.informer.observe(None, seen(&table, &before));
-    let number = run.informer.follow(seen(&table, &after));
-    run.informer.apply(vec![Event { table, entry, deleted: false }], Revision(1));
+    runner.informer.observe(None, record_visibility(&table, &before));
+    let follower_id = runner.informer.follow(record_visibility(&table, &after));
+    runner.informer.apply(vec![Event { table, entry, deleted: false }], Revision(1));
     assert_eq!((&*before.lock(), &*after.lock()), (&vec![false], &vec![true]));
-    // One that is told no more is dropped, with what it holds.
-    run.informer.unfollow(number);
-    let (table, entry) = run.entry("cm/c1/n/b", 2);
-    run.informer.apply(vec![Event { table, entry, deleted: false }], Revision(2));
+    // A removed follower is dropped along with its captured state.
+    runner.informer.unfollow(follower_id);
+    let (table, entry) = runner.entry("cm/c1/n/b", 2);
+    runner.informer.apply(vec![Event { table, entry, deleted: false }], Revision(2));
     assert_eq!((before.lock().len(), after.lock().len()), (2, 1));
     assert_eq!(Arc::strong_count(&after), 1);
 }
 
 /// Existing objects are visited in batches. Followers receive the changes made in between.
 #[test]
-fn visits_in_steps() {
-    let run = Run::new(MUCH);
+fn visits_in_batches() {
+    let runner = ScriptRunner::new(LARGE_RING_BYTES);
     let put = |key: &str, revision| {
-        let (table, entry) = run.entry(key, revision);
-        run.informer.apply(vec![Event { table, entry, deleted: false }], Revision(revision));
+        let (table, entry) = runner.entry(key, revision);
+        runner.informer.apply(vec![Event { table, entry, deleted: false }], Revision(revision));
     };
     for (revision, key) in ["cm/c1/n/a", "cm/c2/n/a", "cm/c3/n/a"].into_iter().enumerate() {
         put(key, revision as i64 + 1);
     }
     let mut seen = Vec::new();
     let mut step = |last: Option<&ObjectKey>| {
-        let table = run.table("cm");
-        run.informer.visit(&table, last, 2, |change| {
+        let table = runner.table("cm");
+        runner.informer.visit(&table, last, 2, |change| {
             seen.push(format!("{}@{}", change.entry.key.cluster, change.revision()));
         })
     };
@@ -484,39 +493,39 @@ fn visits_in_steps() {
 
 /// Other observers still receive every change, and the one that panicked gets the latest one again.
 #[tokio::test]
-async fn an_observer_that_panics_is_told_again() {
-    let run = Run::new(MUCH);
+async fn retries_panicking_observer() {
+    let runner = ScriptRunner::new(LARGE_RING_BYTES);
     let (log, n_calls) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicI64::new(0)));
     let observer = |name: &'static str, n_panics: i64| -> Observer {
         let (log, n_calls) = (log.clone(), n_calls.clone());
         Arc::new(move |_, change| {
             if n_panics > 0 && n_calls.fetch_add(1, Ordering::Relaxed) < n_panics {
-                panic!("on purpose");
+                panic!("deliberate panic");
             }
             log.lock().push(format!("{name} {}@{}", change.entry.key.name, change.entry.revision));
         })
     };
-    run.informer.observe(None, observer("fragile", 3));
-    run.informer.observe(None, observer("sound", 0));
-    let number = run.informer.follow(observer("follower", 0));
+    runner.informer.observe(None, observer("fragile", 3));
+    runner.informer.observe(None, observer("healthy", 0));
+    let follower_id = runner.informer.follow(observer("follower", 0));
     for revision in 1..=2 {
-        let (table, entry) = run.entry("cm/c1/n/a", revision);
+        let (table, entry) = runner.entry("cm/c1/n/a", revision);
         let event = Event { table, entry, deleted: false };
-        run.informer.apply(vec![event], Revision(revision));
+        runner.informer.apply(vec![event], Revision(revision));
     }
-    let told = ["sound a@1", "follower a@1", "sound a@2", "follower a@2"];
-    assert_eq!(*log.lock(), told);
-    let again = async {
-        while log.lock().len() == told.len() {
+    let delivered = ["healthy a@1", "follower a@1", "healthy a@2", "follower a@2"];
+    assert_eq!(*log.lock(), delivered);
+    let retried = async {
+        while log.lock().len() == delivered.len() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     tokio::select! {
-        () = run.informer.tell_again() => {}
-        () = again => {}
+        () = runner.informer.retry_notifications() => {}
+        () = retried => {}
         () = tokio::time::sleep(Duration::from_secs(60)) => {}
     }
-    assert_eq!(log.lock()[told.len()..], ["fragile a@2"]);
-    assert_eq!(run.informer.n_panics(), 3);
-    run.informer.unfollow(number);
+    assert_eq!(log.lock()[delivered.len()..], ["fragile a@2"]);
+    assert_eq!(runner.informer.n_panics(), 3);
+    runner.informer.unfollow(follower_id);
 }

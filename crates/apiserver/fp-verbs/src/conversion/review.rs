@@ -1,4 +1,4 @@
-//! ConversionReview: what is asked, what may come back.
+//! Builds ConversionReview requests and validates the responses.
 
 use fp_base::well_known::CLUSTER;
 use fp_object::field::{self, Path};
@@ -8,12 +8,12 @@ use serde_json::json;
 
 const GROUP: &str = "apiextensions.k8s.io";
 
-/// One question.
+/// A single call to a conversion webhook.
 pub struct Review<'a> {
     /// `v1` or `v1beta1`.
     pub version: &'static str,
     pub uid: String,
-    /// The `apiVersion` that is wanted.
+    /// The desired `apiVersion`.
     pub to: &'a str,
 }
 
@@ -26,26 +26,26 @@ impl Review<'_> {
         })
     }
 
-    /// The objects of an answer, or why there are none.
-    pub fn answer(&self, code: u16, body: &[u8]) -> Result<Vec<Value>, String> {
+    /// Extracts the converted objects from a webhook response.
+    pub fn parse_response(&self, code: u16, body: &[u8]) -> Result<Vec<Value>, String> {
         if !(200..300).contains(&code) {
-            return Err(refusal(code, body));
+            return Err(error_message(code, body));
         }
         let review = text::decode(body).map_err(|e| e.to_string())?.object;
         let response = review.get("response").and_then(Value::as_object);
-        // v1beta1 never checked who answers what; its webhooks are taken as they are.
+        // Kubernetes does not check the kind or uid of v1beta1 responses.
         if self.version == "v1" {
-            let wanted = format!("{GROUP}/v1");
-            if review.api_version() != wanted || review.kind() != "ConversionReview" {
-                let (is, kind) = (review.api_version(), review.kind());
+            let expected = format!("{GROUP}/v1");
+            if review.api_version() != expected || review.kind() != "ConversionReview" {
+                let (actual, kind) = (review.api_version(), review.kind());
                 return Err(format!(
-                    "expected webhook response of {wanted}, Kind=ConversionReview, got {is}, Kind={kind}"
+                    "expected webhook response of {expected}, Kind=ConversionReview, got {actual}, Kind={kind}"
                 ));
             }
             let uid = response.and_then(|r| r.text(&["uid"])).unwrap_or("");
             if response.is_some() && uid != self.uid {
-                let (asked, is) = (fp_go::quote(&self.uid), fp_go::quote(uid));
-                return Err(format!("expected response.uid={asked}, got {is}"));
+                let (expected_uid, actual) = (fp_go::quote(&self.uid), fp_go::quote(uid));
+                return Err(format!("expected response.uid={expected_uid}, got {actual}"));
             }
         }
         let response = response.ok_or("no response provided")?;
@@ -61,56 +61,62 @@ impl Review<'_> {
         Ok(converted.cloned().unwrap_or_default())
     }
 
-    /// Puts each answer in the place of the object it is for.
-    pub fn accept(
+    /// Validates each converted object against its original and restores its metadata.
+    pub fn validate_objects(
         &self,
         originals: Vec<Object>,
-        answers: Vec<Value>,
+        returned: Vec<Value>,
     ) -> Result<Vec<Object>, String> {
-        if answers.len() != originals.len() {
-            let (got, wanted) = (answers.len(), originals.len());
-            return Err(format!("returned {got} objects, expected {wanted}"));
+        if returned.len() != originals.len() {
+            let (got, expected) = (returned.len(), originals.len());
+            return Err(format!("returned {got} objects, expected {expected}"));
         }
-        let pairs = originals.into_iter().zip(answers).enumerate();
-        let converted = pairs.map(|(at, (original, answer))| self.one(at, original, answer));
+        let pairs = originals.into_iter().zip(returned).enumerate();
+        let converted =
+            pairs.map(|(index, (original, value))| self.validate_object(index, original, value));
         converted.collect()
     }
 
-    fn one(&self, at: usize, original: Object, answer: Value) -> Result<Object, String> {
-        let invalid = |why: String| format!("returned invalid object at index {at}: {why}");
-        let Value::Object(mut object) = answer else {
-            return Err(invalid("it is no object".to_owned()));
+    fn validate_object(
+        &self,
+        index: usize,
+        original: Object,
+        value: Value,
+    ) -> Result<Object, String> {
+        let invalid = |why: String| format!("returned invalid object at index {index}: {why}");
+        let Value::Object(mut object) = value else {
+            return Err(invalid("not an object".to_owned()));
         };
-        let (wanted, is) = (self.to, object.api_version());
-        if is != wanted {
+        let (expected, actual) = (self.to, object.api_version());
+        if actual != expected {
             return Err(invalid(format!(
-                "invalid groupVersion (expected {wanted}, received {is})"
+                "invalid groupVersion (expected {expected}, received {actual})"
             )));
         }
-        let (wanted, is) = (original.kind(), object.kind());
-        if is != wanted {
-            return Err(invalid(format!("invalid kind (expected {wanted}, received {is})")));
+        let (expected, actual) = (original.kind(), object.kind());
+        if actual != expected {
+            return Err(invalid(format!("invalid kind (expected {expected}, received {actual})")));
         }
-        for (what, was, is) in [
+        for (field_name, before, actual) in [
             ("name", original.name(), object.name()),
             ("namespace", original.namespace(), object.namespace()),
             ("UID", original.uid(), object.uid()),
         ] {
-            if was != is {
-                let why = format!("must have the same {what}: {was} != {is}");
+            if before != actual {
+                let why = format!("must have the same {field_name}: {before} != {actual}");
                 return Err(format!("returned invalid object: {why}"));
             }
         }
-        let metadata = restored(&original, &object)
+        let metadata = restore_metadata(&original, &object)
             .map_err(|why| format!("returned invalid metadata: {why}"))?;
         object.insert("metadata".into(), metadata.into());
         Ok(object)
     }
 }
 
-/// The metadata of the original with the labels and annotations of the answer.
-fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
-    let answered = match converted.get("metadata") {
+/// Returns the original metadata with the labels and annotations of the converted object.
+fn restore_metadata(original: &Object, converted: &Object) -> Result<Object, String> {
+    let returned = match converted.get("metadata") {
         None => return Err("missing metadata in converted object".to_owned()),
         Some(Value::Object(metadata)) => metadata,
         Some(other) => {
@@ -120,7 +126,7 @@ fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
     };
     let mut out = original.get("metadata").and_then(Value::as_object).cloned().unwrap_or_default();
     for name in ["labels", "annotations"] {
-        let pairs = match answered.get(name) {
+        let pairs = match returned.get(name) {
             None | Some(Value::Null) => {
                 out.remove(name);
                 continue;
@@ -140,10 +146,10 @@ fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
         let changed = out.get(name).and_then(Value::as_object) != Some(pairs);
         out.insert(name.into(), Value::Object(pairs.clone()));
         if changed {
-            check_pairs(name, pairs)?;
+            validate_labels_or_annotations(name, pairs)?;
         }
     }
-    // Only the server says which cluster an object is in.
+    // A webhook must not change the cluster annotation.
     if let Some(cluster) = original.annotation(CLUSTER) {
         let annotations = out.entry("annotations").or_insert_with(|| Object::new().into());
         annotations[CLUSTER] = cluster.into();
@@ -153,28 +159,29 @@ fn restored(original: &Object, converted: &Object) -> Result<Object, String> {
     Ok(out)
 }
 
-fn check_pairs(name: &str, pairs: &Object) -> Result<(), String> {
+fn validate_labels_or_annotations(name: &str, pairs: &Object) -> Result<(), String> {
     let metadata = Path::Root.child("metadata");
     let mut errors = Vec::new();
     match name {
         "labels" => object_meta::validate_labels(pairs, metadata.child("labels"), &mut errors),
-        // Kubernetes' own slip: the path lacks an s.
+        // The missing "s" reproduces a typo in Kubernetes.
         _ => object_meta::validate_annotations(pairs, metadata.child("annotation"), &mut errors),
     }
     if errors.is_empty() { Ok(()) } else { Err(field::aggregate(&errors)) }
 }
 
-/// What client-go makes of an answer that is no success (`api/errors`, `NewGenericServerResponse`).
-fn refusal(code: u16, body: &[u8]) -> String {
-    const SHOWN_BYTES_MAX: usize = 2048;
+/// Returns client-go's message for an unsuccessful response (`NewGenericServerResponse` in
+/// `api/errors`).
+fn error_message(code: u16, body: &[u8]) -> String {
+    const EXCERPT_BYTES_MAX: usize = 2048;
     if let Ok(decoded) = text::decode(body)
         && decoded.object.kind() == "Status"
         && let Some(message) = decoded.object.text(&["message"])
     {
         return message.to_owned();
     }
-    let shown = String::from_utf8_lossy(&body[..body.len().min(SHOWN_BYTES_MAX)]);
-    fp_object::status::generic_message(code, shown.trim())
+    let excerpt = String::from_utf8_lossy(&body[..body.len().min(EXCERPT_BYTES_MAX)]);
+    fp_object::status::generic_message(code, excerpt.trim())
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use self::pacing::{Budget, Pacer, Rate};
 use super::memory;
 use crate::context::RequestContext;
-use crate::request::{Action, Verb, first};
+use crate::request::{Action, Verb, query_param};
 
 pub const SEATS: usize = 600;
 pub const FLOW_SEATS: usize = 100;
@@ -37,7 +37,7 @@ pub const ADMIN_SEATS: usize = 20;
 /// A user's limits are this many times those of a flow.
 const USER_FACTOR: usize = 2;
 const GUARANTEED_SEATS: usize = 4 * WIDTH_MAX;
-/// The seats of the most expensive request.
+/// The maximum number of seats for a single request.
 const WIDTH_MAX: usize = 4;
 const ITEMS_PER_SEAT: usize = 250;
 const BODY_BYTES_PER_SEAT: usize = 256 << 10;
@@ -65,13 +65,13 @@ pub struct Fairness {
     users: Accounts,
 }
 
-/// What a request holds while it is in progress.
+/// The seats held by a request while it is in progress.
 pub struct Seats {
     _permits: [OwnedSemaphorePermit; 3],
     _accounts: [Arc<Account>; 2],
 }
 
-/// The flows or the users that are active, by the hash of their name.
+/// The accounts of active flows or users, keyed by the hash of their name.
 struct Accounts {
     seats: usize,
     queue: usize,
@@ -81,7 +81,7 @@ struct Accounts {
 
 struct Account {
     seats: Arc<Semaphore>,
-    /// Seats that a user takes in place of the server's.
+    /// Seats that a user can take without using the server's shared seats.
     guaranteed: Arc<Semaphore>,
     queue: Semaphore,
     budget: Arc<Budget>,
@@ -134,25 +134,27 @@ impl Fairness {
         // full exemption would let tenants flood the server with them.
         let user_key =
             self.hasher.hash_one((memory::payer(context.payer()), is_lease(&context.action)));
-        // By the name in the URL, so that a 429 does not reveal whether the workspace exists.
+        // Use the workspace name from the URL, so that a 429 does not reveal whether the workspace
+        // exists.
         let flow_key = self.hasher.hash_one((user_key, &context.workspace));
         let (flow, user) = (self.flows.get(flow_key), self.users.get(user_key));
         let width =
             width(context, body_bytes).min(self.limits.flow_seats).min(self.limits.seats) as u32;
-        // Any tenant can send these two kinds on top of its own requests.
+        // Any tenant can send lease and anonymous requests on top of its own, so they only get
+        // guaranteed seats.
         let is_side_account =
             is_lease(&context.action) || context.caller.name == fp_auth::ANONYMOUS;
-        pacer.limit([flow.budget.clone(), user.budget.clone()]);
+        pacer.set_budgets([flow.budget.clone(), user.budget.clone()]);
         // Leases, anonymous requests and metric scrapes do not trigger pacing of other flows.
         if !is_side_account && context.action.verb().is_some() {
-            pacer.note_request(context.received);
+            pacer.record_request(context.received);
         }
 
         let queues = [&flow.queue, &user.queue];
-        let of_flow = self.take(&[&flow.seats], width, queues, context).await?;
+        let flow_seats = self.acquire_seats(&[&flow.seats], width, queues, context).await?;
         // A paced request waits here, where it only holds seats of its own flow.
         poll_fn(|cx| pacer.poll_ready(cx)).await;
-        let of_user = self.take(&[&user.seats], width, queues, context).await?;
+        let user_seats = self.acquire_seats(&[&user.seats], width, queues, context).await?;
         let pools: &[_] = if is_side_account {
             &[&user.guaranteed]
         } else if ADMIN_GROUPS.iter().any(|group| context.payer().in_group(group)) {
@@ -160,13 +162,13 @@ impl Fairness {
         } else {
             &[&user.guaranteed, &self.seats]
         };
-        let of_server = self.take(pools, width, queues, context).await?;
-        Ok(Seats { _permits: [of_flow, of_user, of_server], _accounts: [flow, user] })
+        let server_seats = self.acquire_seats(pools, width, queues, context).await?;
+        Ok(Seats { _permits: [flow_seats, user_seats, server_seats], _accounts: [flow, user] })
     }
 
-    /// Takes seats from the first pool that has them. While it waits, the request has a place in both
-    /// `queues`.
-    async fn take(
+    /// Acquires seats from the first pool that has enough. While it waits, the request counts
+    /// against both `queues`.
+    async fn acquire_seats(
         &self,
         pools: &[&Arc<Semaphore>],
         width: u32,
@@ -179,28 +181,28 @@ impl Fairness {
             }
         }
         let [Ok(_in_flow), Ok(_in_user)] = queues.map(Semaphore::try_acquire) else {
-            return Err(rejected(metrics::QUEUE_FULL));
+            return Err(reject(metrics::QUEUE_FULL));
         };
-        let (began, _waiting) = (Instant::now(), metrics::Waiting::begin());
-        let patience = self.limits.queue_wait.saturating_sub(context.queued);
+        let (started, _waiting) = (Instant::now(), metrics::QueuedGuard::begin());
+        let max_wait = self.limits.queue_wait.saturating_sub(context.queued);
         let first =
             select_all(pools.iter().map(|&pool| Box::pin(pool.clone().acquire_many_owned(width))));
-        let taken = tokio::time::timeout(patience, first).await;
-        context.queued += began.elapsed();
-        taken.ok().and_then(|(seats, ..)| seats.ok()).ok_or_else(|| rejected(metrics::TIMED_OUT))
+        let taken = tokio::time::timeout(max_wait, first).await;
+        context.queued += started.elapsed();
+        taken.ok().and_then(|(seats, ..)| seats.ok()).ok_or_else(|| reject(metrics::TIMED_OUT))
     }
 }
 
 impl Accounts {
     fn get(&self, key: u64) -> Arc<Account> {
         let mut active = self.active.lock();
-        if let Some(known) = active.get(&key) {
-            return known.clone();
+        if let Some(existing) = active.get(&key) {
+            return existing.clone();
         }
         if active.len() == active.capacity() {
             active
                 .retain(|_, account| Arc::strong_count(account) > 1 || account.budget.is_in_use());
-            // Leave room, so that the next sweep is not due at once.
+            // Leave spare capacity, so that the next insert does not trigger another sweep.
             let n_active = active.len();
             active.shrink_to(4 * n_active + 64);
             active.reserve(n_active + 64);
@@ -216,8 +218,8 @@ impl Accounts {
     }
 }
 
-/// How many seats a request takes. The caller is not authorized yet, so this must not depend on
-/// what the workspace contains.
+/// Returns the number of seats that a request needs. The caller is not authorized yet, so this must
+/// not depend on the workspace's contents.
 fn width(context: &RequestContext, body_bytes: usize) -> usize {
     let extra = match &context.action {
         Action::Resource {
@@ -225,8 +227,8 @@ fn width(context: &RequestContext, body_bytes: usize) -> usize {
         } => {
             let query = &context.request.query;
             // The limit is ignored at resourceVersion 0.
-            let limit =
-                first(query, "limit").filter(|_| first(query, "resourceVersion") != Some("0"));
+            let limit = query_param(query, "limit")
+                .filter(|_| query_param(query, "resourceVersion") != Some("0"));
             let limit = limit.and_then(|limit| limit.parse().ok()).filter(|limit| *limit > 0);
             limit.unwrap_or(usize::MAX) / ITEMS_PER_SEAT
         }
@@ -240,7 +242,7 @@ fn is_lease(action: &Action) -> bool {
         if path.resource == "leases" && path.group == "coordination.k8s.io")
 }
 
-fn rejected(reason: &str) -> Status {
+fn reject(reason: &str) -> Status {
     metrics::REJECTED.with_label_values(&[reason]).inc();
     Status::too_many_requests(
         format!("too many requests are waiting ({reason}), please try again later"),

@@ -1,11 +1,11 @@
-//! The memory that requests may take: one limit for all large ones, and limits for each user.
+//! Limits the memory used by requests, both in total and per user.
 //!
-//! Every request takes one of its user's slots until its response has been sent. A large request
-//! also asks for its share before it needs the memory: for its body, for the object that it
-//! changes, for its response. If there is none left, the request waits, and gets 429 after a while.
-//! Users who send or read slowly use up their own share first.
+//! Every request holds one of its user's response permits until its response has been sent. A large
+//! request also reserves memory before it reads its body, parses an object or encodes its response.
+//! If no memory is available, the request waits and eventually fails with a 429. Slow clients
+//! exhaust their own user's limit before they affect other users.
 //!
-//! Large requests also take long: see [`steps`].
+//! Large requests also tend to use a lot of CPU time. See [`steps`].
 
 mod steps;
 
@@ -23,137 +23,149 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::task::yield_now;
 
-use self::steps::{LONG_WORK_BYTES, StepTimes};
-use super::pool::part_of_cores;
+use self::steps::{LONG_WORK_BYTES, StepScheduler};
+use super::pool::fraction_of_cores;
 
-/// What large requests take together.
+/// The maximum memory that all requests together can reserve.
 const TOTAL_BYTES: usize = 192 << 20;
-/// What those of one user take.
+/// The maximum memory that one user's requests can reserve.
 pub const USER_BYTES: usize = 24 << 20;
-/// What one user's requests may hold while they have no slot: see [`Memory::spare`].
-const USER_SPARE_BYTES: usize = 32 << 20;
-/// Pieces up to this size are not counted.
-pub const FREE_BYTES: usize = 16 << 10;
-/// How many requests of one user may be in progress, and how many more may wait for a slot. A watch
-/// no longer counts once it has begun.
-const USER_SLOTS: usize = 1_000;
+/// The maximum memory for one user's requests that hold no response permit. See
+/// [`MemoryLimiter::try_reserve_overhead`].
+const USER_OVERHEAD_BYTES: usize = 32 << 20;
+/// Allocations up to this size need no reservation.
+pub const UNCOUNTED_BYTES: usize = 16 << 10;
+/// The maximum number of in-flight requests per user. Another [`USER_WAITING_MAX`] may wait for a
+/// permit. A watch releases its permit once it has started.
+const USER_RESPONSE_PERMITS: usize = 1_000;
 const USER_WAITING_MAX: usize = 1_000;
-/// How many watches one user may have: each costs a little with every write that it could see.
+/// The maximum number of watches per user. Each watch adds a small cost to every write in its
+/// scope.
 const USER_WATCHES: usize = 10_000;
-/// An object takes its JSON and the values parsed from it, old and new.
+/// The memory needed to modify an object, as a multiple of its JSON size. This covers the JSON and
+/// the parsed old and new values.
 pub const OBJECT_FACTOR: usize = 3;
-/// How long a request waits for a slot, and for memory.
-const WAIT: Duration = Duration::from_secs(10);
-/// Before a request that cannot be refused asks again.
-const PAUSE: Duration = Duration::from_secs(1);
+/// How long a request waits for a permit or for memory.
+const ACQUIRE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay between attempts in [`MemoryReservation::reserve_with_retry`].
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Semaphores count in this unit.
+/// The number of bytes per semaphore permit.
 const UNIT_BYTES: usize = 1 << 10;
 
-/// The memory of one server's requests.
-pub struct Memory {
-    all: Arc<Semaphore>,
-    /// How many long steps run at once.
+/// Enforces the memory limits of one server.
+pub struct MemoryLimiter {
+    global: Arc<Semaphore>,
+    /// Limits the number of concurrent long steps.
     long_steps: Semaphore,
-    users: Mutex<HashMap<String, Arc<OfUser>>>,
+    users: Mutex<HashMap<String, Arc<UserLimits>>>,
 }
 
-/// What the requests of one user share.
-struct OfUser {
-    slots: Arc<Semaphore>,
+/// The limits shared by one user's requests.
+struct UserLimits {
+    response_permits: Arc<Semaphore>,
     watches: Arc<Semaphore>,
-    /// Requests that wait for a slot.
+    /// The number of requests waiting for a response permit.
     n_waiting: AtomicUsize,
     bytes: Arc<Semaphore>,
-    spare_bytes: Arc<Semaphore>,
+    overhead_bytes: Arc<Semaphore>,
     history: Semaphore,
-    steps: StepTimes,
+    steps: StepScheduler,
 }
 
-impl Default for Memory {
+impl Default for MemoryLimiter {
     fn default() -> Self {
         Self {
-            all: Arc::new(Semaphore::new(TOTAL_BYTES / UNIT_BYTES)),
-            long_steps: Semaphore::new(part_of_cores(2)),
+            global: Arc::new(Semaphore::new(TOTAL_BYTES / UNIT_BYTES)),
+            long_steps: Semaphore::new(fraction_of_cores(2)),
             users: Mutex::default(),
         }
     }
 }
 
-impl Memory {
-    /// Waits for one of the user's slots. Returns the request's share, which holds the slot.
+impl MemoryLimiter {
+    /// Waits for one of the user's response permits, and returns an empty reservation that holds
+    /// it.
     ///
     /// # Errors
-    /// 429 if no slot becomes free for a while.
-    pub async fn enter(self: &Arc<Self>, user: &User) -> Result<Share, Status> {
-        let share = self.share(user);
-        let slots = share.of_user.slots.clone();
-        let slot = match slots.clone().try_acquire_owned() {
-            Ok(slot) => slot,
+    /// 429 if too many requests are waiting or the wait times out.
+    pub async fn admit(self: &Arc<Self>, user: &User) -> Result<MemoryReservation, Status> {
+        let reservation = self.new_reservation(user);
+        let response_permits = reservation.user_limits.response_permits.clone();
+        let permit = match response_permits.clone().try_acquire_owned() {
+            Ok(permit) => permit,
             Err(_) => {
-                let _waiting = Waiting::begin(&share.of_user.n_waiting).ok_or_else(crowded)?;
-                let slot = tokio::time::timeout(WAIT, slots.acquire_owned()).await;
-                slot.map_err(|_| crowded())?.map_err(Status::internal)?
+                let _waiting = WaitingGuard::begin(&reservation.user_limits.n_waiting)
+                    .ok_or_else(too_many_requests)?;
+                let permit =
+                    tokio::time::timeout(ACQUIRE_TIMEOUT, response_permits.acquire_owned()).await;
+                permit.map_err(|_| too_many_requests())?.map_err(Status::internal)?
             }
         };
-        share.held.lock().slot = Some(slot);
-        Ok(share)
+        reservation.held.lock().permit = Some(permit);
+        Ok(reservation)
     }
 
-    /// The share of a request that takes no slot. It holds nothing yet.
-    pub fn share(self: &Arc<Self>, user: &User) -> Share {
-        Share { memory: self.clone(), of_user: self.of_user(&payer(user)), held: Arc::default() }
+    /// Creates an empty reservation without a response permit.
+    pub fn new_reservation(self: &Arc<Self>, user: &User) -> MemoryReservation {
+        MemoryReservation {
+            memory: self.clone(),
+            user_limits: self.user_limits(&payer(user)),
+            held: Arc::default(),
+        }
     }
 
-    /// Memory for a request without a slot, such as a refusal that has not been read. It never waits,
-    /// because waiting takes memory too.
-    pub fn spare(&self, payer: &str, bytes: usize) -> Option<Spare> {
-        let of_user = self.of_user(payer);
-        let bytes = u32::try_from(bytes + FREE_BYTES).ok()?;
-        let permit = of_user.spare_bytes.clone().try_acquire_many_owned(bytes).ok()?;
-        Some(Spare { _permit: permit, _of_user: of_user })
+    /// Reserves memory for a request that has no response permit, for example for an unread error
+    /// response. Never waits, because a waiting request uses memory too.
+    pub fn try_reserve_overhead(&self, payer: &str, bytes: usize) -> Option<OverheadPermit> {
+        let user_limits = self.user_limits(payer);
+        let bytes = u32::try_from(bytes + UNCOUNTED_BYTES).ok()?;
+        let permit = user_limits.overhead_bytes.clone().try_acquire_many_owned(bytes).ok()?;
+        Some(OverheadPermit { _permit: permit, _user_limits: user_limits })
     }
 
-    fn of_user(&self, name: &str) -> Arc<OfUser> {
+    fn user_limits(&self, name: &str) -> Arc<UserLimits> {
         let mut users = self.users.lock();
-        if let Some(known) = users.get(name) {
-            return known.clone();
+        if let Some(existing) = users.get(name) {
+            return existing.clone();
         }
         if users.len() == users.capacity() {
-            // Forget users without requests.
+            // Remove users without active requests.
             users.retain(|_, user| Arc::strong_count(user) > 1);
         }
-        let new = Arc::new(OfUser {
-            slots: Arc::new(Semaphore::new(USER_SLOTS)),
+        let new = Arc::new(UserLimits {
+            response_permits: Arc::new(Semaphore::new(USER_RESPONSE_PERMITS)),
             watches: Arc::new(Semaphore::new(USER_WATCHES)),
             n_waiting: AtomicUsize::new(0),
             bytes: Arc::new(Semaphore::new(USER_BYTES / UNIT_BYTES)),
-            spare_bytes: Arc::new(Semaphore::new(USER_SPARE_BYTES)),
+            overhead_bytes: Arc::new(Semaphore::new(USER_OVERHEAD_BYTES)),
             history: Semaphore::new(1),
-            steps: StepTimes::default(),
+            steps: StepScheduler::default(),
         });
         users.insert(name.to_owned(), new.clone());
         new
     }
 
-    /// Waits for `n` units of a user's share, then of everybody's.
-    async fn take(&self, user: &OfUser, n: u32) -> Option<Units> {
-        if let Ok(of_user) = user.bytes.clone().try_acquire_many_owned(n)
-            && let Ok(of_all) = self.all.clone().try_acquire_many_owned(n)
+    /// Acquires `n` units from the user's limit and then from the global limit.
+    async fn acquire_units(&self, user: &UserLimits, n: u32) -> Option<MemoryPermits> {
+        if let Ok(user_permit) = user.bytes.clone().try_acquire_many_owned(n)
+            && let Ok(global_permit) = self.global.clone().try_acquire_many_owned(n)
         {
-            return Some(Units { of_user, of_all });
+            return Some(MemoryPermits { user_permit, global_permit });
         }
         let both = async {
-            let of_user = user.bytes.clone().acquire_many_owned(n).await.ok()?;
-            let of_all = self.all.clone().acquire_many_owned(n).await.ok()?;
-            Some(Units { of_user, of_all })
+            let user_permit = user.bytes.clone().acquire_many_owned(n).await.ok()?;
+            let global_permit = self.global.clone().acquire_many_owned(n).await.ok()?;
+            Some(MemoryPermits { user_permit, global_permit })
         };
-        tokio::time::timeout(WAIT, both).await.ok().flatten()
+        tokio::time::timeout(ACQUIRE_TIMEOUT, both).await.ok().flatten()
     }
 }
 
-/// Names the share that pays for the user's requests. All service accounts of a workspace have one
-/// share, because its owner can create any number, and other workspaces use the same names.
+/// Returns the name of the account that a user's requests are charged to.
+///
+/// Service accounts are charged per workspace, because a workspace's owner can create any number of
+/// them and different workspaces use the same names.
 pub fn payer(user: &User) -> Cow<'_, str> {
     match user.extra.get(effective::CLUSTER_NAME).map(Vec::as_slice) {
         Some([cluster]) if effective::is_service_account(user) => {
@@ -163,171 +175,184 @@ pub fn payer(user: &User) -> Cow<'_, str> {
     }
 }
 
-/// Counts a request that waits for a slot.
-struct Waiting<'a>(&'a AtomicUsize);
+/// Counts a request as waiting for a permit until it is dropped.
+struct WaitingGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Waiting<'a> {
-    /// `None` if too many wait already.
+impl<'a> WaitingGuard<'a> {
+    /// Returns `None` if too many requests are already waiting.
     fn begin(counter: &'a AtomicUsize) -> Option<Self> {
         let waiting = Self(counter);
         (counter.fetch_add(1, Ordering::Relaxed) < USER_WAITING_MAX).then_some(waiting)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitingGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
-/// What a request holds.
+/// The permits held by a request.
 #[derive(Default)]
-struct Held {
-    slot: Option<OwnedSemaphorePermit>,
-    units: Option<Units>,
+struct HeldPermits {
+    permit: Option<OwnedSemaphorePermit>,
+    units: Option<MemoryPermits>,
 }
 
-impl Held {
+impl HeldPermits {
     fn bytes(&self) -> usize {
-        self.units.as_ref().map_or(0, |units| units.of_all.num_permits()) * UNIT_BYTES
+        self.units.as_ref().map_or(0, |units| units.global_permit.num_permits()) * UNIT_BYTES
     }
 }
 
-struct Units {
-    of_user: OwnedSemaphorePermit,
-    of_all: OwnedSemaphorePermit,
+struct MemoryPermits {
+    user_permit: OwnedSemaphorePermit,
+    global_permit: OwnedSemaphorePermit,
 }
 
-/// What one request holds, until its last copy is dropped.
+/// A request's reserved memory and response permit. Both are released when the last clone is
+/// dropped.
 #[derive(Clone)]
-pub struct Share {
-    memory: Arc<Memory>,
-    of_user: Arc<OfUser>,
-    held: Arc<Mutex<Held>>,
+pub struct MemoryReservation {
+    memory: Arc<MemoryLimiter>,
+    user_limits: Arc<UserLimits>,
+    held: Arc<Mutex<HeldPermits>>,
 }
 
-impl Share {
-    /// Does the work of the request in steps. A step that may take long leaves the other tasks of
-    /// its thread to another thread. Few such steps run at once, so that other requests find a
-    /// core.
-    pub async fn work<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> T {
-        self.of_user.steps.work(&self.memory.long_steps, || self.held.lock().bytes(), work).await
+impl MemoryReservation {
+    /// Runs a request's future. Before a step that may be long, the thread's other tasks are handed
+    /// to another thread. Only a few long steps run concurrently, which leaves cores free for other
+    /// requests.
+    pub async fn run_steps<T>(&self, work: Pin<&mut impl Future<Output = T>>) -> T {
+        self.user_limits
+            .steps
+            .run_steps(&self.memory.long_steps, || self.held.lock().bytes(), work)
+            .await
     }
 
-    fn works_long(&self) -> bool {
-        self.of_user.steps.works_long(self.held.lock().bytes())
+    fn expects_long_step(&self) -> bool {
+        self.user_limits.steps.expects_long_step(self.held.lock().bytes())
     }
 
-    /// Makes sure that the request holds at least `bytes`.
+    /// Grows the reservation to at least `bytes`.
     ///
     /// # Errors
-    /// 429 when there is no memory for a while.
-    pub async fn cover(&self, bytes: usize) -> Result<(), Status> {
-        if bytes <= FREE_BYTES {
+    /// 429 if the memory does not become available in time.
+    pub async fn reserve(&self, bytes: usize) -> Result<(), Status> {
+        if bytes <= UNCOUNTED_BYTES {
             return Ok(());
         }
         let held = self.held.lock().bytes();
-        // What is larger than a share takes all of it.
+        // Cap the reservation at the user's limit, so that even the largest request can run.
         let missing = bytes.min(USER_BYTES).saturating_sub(held) / UNIT_BYTES;
         if missing == 0 {
             return Ok(());
         }
-        let taken = self.memory.take(&self.of_user, missing as u32).await.ok_or_else(full)?;
+        let taken = self
+            .memory
+            .acquire_units(&self.user_limits, missing as u32)
+            .await
+            .ok_or_else(exhausted_error)?;
         match &mut self.held.lock().units {
             Some(units) => {
-                units.of_user.merge(taken.of_user);
-                units.of_all.merge(taken.of_all);
+                units.user_permit.merge(taken.user_permit);
+                units.global_permit.merge(taken.global_permit);
             }
             units @ None => *units = Some(taken),
         }
-        if held < LONG_WORK_BYTES && self.works_long() {
-            // Start a new step, which [`Share::work`] treats as a long one.
+        if held < LONG_WORK_BYTES && self.expects_long_step() {
+            // Start a new step, which [`MemoryReservation::run_steps`] treats as a long one.
             yield_now().await;
         }
         Ok(())
     }
 
-    /// The same for a request that cannot be refused any more, and waits for as long as it must.
-    pub async fn cover_later(&self, bytes: usize) {
-        while self.cover(bytes).await.is_err() {
-            tokio::time::sleep(PAUSE).await;
+    /// Like [`MemoryReservation::reserve`], but waits indefinitely. Used once a response has
+    /// started and can no longer be rejected.
+    pub async fn reserve_with_retry(&self, bytes: usize) {
+        while self.reserve(bytes).await.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Waits for the user's turn to list at an old revision, whose size is not known in advance.
+    /// Acquires the user's permit to list at an old revision. The size of such a list is not known
+    /// in advance.
     ///
-    /// It must not take the user's whole share instead: requests that hold a part and need more would
-    /// queue behind it, and neither could go on.
-    pub(crate) async fn history_turn(&self) -> Result<SemaphorePermit<'_>, Status> {
-        let turn = tokio::time::timeout(WAIT, self.of_user.history.acquire()).await;
-        let turn = turn.map_err(|_| full())?.map_err(Status::internal)?;
-        self.cover(USER_BYTES / 3).await?;
-        Ok(turn)
+    /// Reserving all of the user's memory instead could deadlock, because requests that need to
+    /// grow their reservations would queue behind this one.
+    pub(crate) async fn acquire_history_permit(&self) -> Result<SemaphorePermit<'_>, Status> {
+        let permit =
+            tokio::time::timeout(ACQUIRE_TIMEOUT, self.user_limits.history.acquire()).await;
+        let permit = permit.map_err(|_| exhausted_error())?.map_err(Status::internal)?;
+        self.reserve(USER_BYTES / 3).await?;
+        Ok(permit)
     }
 
-    /// The share of the events of a watch: it has no slot, and holds no memory yet.
-    pub fn of_events(&self) -> Self {
+    /// Creates an empty reservation for the events of a watch. It holds no response permit.
+    pub fn for_events(&self) -> Self {
         Self { held: Arc::default(), ..self.clone() }
     }
 
-    /// What a watch holds until it ends: one of the user's watches, and memory for its selectors.
+    /// Creates the reservation that a watch holds for its lifetime: one of the user's watch
+    /// permits, and `bytes` of memory for its selectors.
     ///
     /// # Errors
-    /// 429 if the user has too many watches, or no memory becomes free for a while.
-    pub async fn of_watch(&self, bytes: usize) -> Result<Self, Status> {
-        let share = self.of_events();
-        let slot =
-            self.of_user.watches.clone().try_acquire_owned().map_err(|_| watched_enough())?;
-        share.held.lock().slot = Some(slot);
-        share.cover(bytes).await?;
-        Ok(share)
+    /// 429 if the user has too many watches or the memory does not become available in time.
+    pub async fn for_watch(&self, bytes: usize) -> Result<Self, Status> {
+        let reservation = self.for_events();
+        let permit =
+            self.user_limits.watches.clone().try_acquire_owned().map_err(|_| too_many_watches())?;
+        reservation.held.lock().permit = Some(permit);
+        reservation.reserve(bytes).await?;
+        Ok(reservation)
     }
 
-    /// Gives back the memory that the request holds.
+    /// Releases the reserved memory but keeps the permit.
     pub fn release(&self) {
         self.held.lock().units.take();
     }
 
-    /// The bytes of a response, which keep what the request holds until they have been sent.
-    pub fn until_sent(self, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Sent { bytes, _by: self })
+    /// Attaches the reservation to a response body, so that it is released once the body has been
+    /// sent.
+    pub fn hold_until_sent(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(GuardedBytes { bytes, _guard: self })
     }
 }
 
-/// See [`Memory::spare`].
-pub struct Spare {
+/// See [`MemoryLimiter::try_reserve_overhead`].
+pub struct OverheadPermit {
     _permit: OwnedSemaphorePermit,
-    _of_user: Arc<OfUser>,
+    _user_limits: Arc<UserLimits>,
 }
 
-impl Spare {
-    /// Keeps the memory until the bytes have been sent.
-    pub fn until_sent(self, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(Sent { bytes, _by: self })
+impl OverheadPermit {
+    /// Holds the permit until the bytes have been sent.
+    pub fn hold_until_sent(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(GuardedBytes { bytes, _guard: self })
     }
 }
 
-struct Sent<T> {
+struct GuardedBytes<T> {
     bytes: Bytes,
-    _by: T,
+    _guard: T,
 }
 
-impl<T> AsRef<[u8]> for Sent<T> {
+impl<T> AsRef<[u8]> for GuardedBytes<T> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-/// The 429 error for an exhausted memory budget.
-pub fn full() -> Status {
+/// Returns the 429 error for an exhausted memory limit.
+pub fn exhausted_error() -> Status {
     Status::too_many_requests("too many large requests are in progress, please try again later", 1)
 }
 
-fn watched_enough() -> Status {
+fn too_many_watches() -> Status {
     Status::too_many_requests("you have too many watches, please end some and try again later", 10)
 }
 
-fn crowded() -> Status {
+fn too_many_requests() -> Status {
     Status::too_many_requests(
         "too many of your requests are in progress, please try again later",
         1,
@@ -346,86 +371,99 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_user_takes_no_more_than_their_part() {
-        let memory = Arc::<Memory>::default();
-        let of = |name: &str| memory.share(&user(name));
-        let (first, second, small, other) = (of("alice"), of("alice"), of("alice"), of("bob"));
-        first.cover(USER_BYTES).await.expect("nobody else is there");
+    async fn limits_memory_per_user() {
+        let memory = Arc::<MemoryLimiter>::default();
+        let reservation_for = |name: &str| memory.new_reservation(&user(name));
+        let (first, second, small, other) = (
+            reservation_for("alice"),
+            reservation_for("alice"),
+            reservation_for("alice"),
+            reservation_for("bob"),
+        );
+        first.reserve(USER_BYTES).await.expect("no other reservations");
         assert_eq!(
-            second.cover(FREE_BYTES + UNIT_BYTES).await.expect_err("all is taken").code,
+            second
+                .reserve(UNCOUNTED_BYTES + UNIT_BYTES)
+                .await
+                .expect_err("the user's limit is reached")
+                .code,
             429
         );
-        small.cover(FREE_BYTES).await.expect("a small piece is free");
-        other.cover(USER_BYTES).await.expect("another user has a part of their own");
+        small.reserve(UNCOUNTED_BYTES).await.expect("small allocations are not counted");
+        other.reserve(USER_BYTES).await.expect("each user has a separate limit");
         drop(first);
-        second.cover(10 * USER_BYTES).await.expect("the largest request fits alone");
+        second.reserve(10 * USER_BYTES).await.expect("an oversized request is capped at the limit");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_holds_its_share_until_it_is_sent() {
-        let memory = Arc::<Memory>::default();
-        let share = memory.share(&user("alice"));
-        share.cover(1 << 20).await.expect("free");
-        // Covered already.
-        share.cover(1 << 20).await.expect("free");
-        let answer = share.until_sent(Bytes::from_static(b"answer"));
-        let left = || (TOTAL_BYTES / UNIT_BYTES - memory.all.available_permits()) * UNIT_BYTES;
-        assert_eq!((&*answer, left()), (&b"answer"[..], 1 << 20));
-        drop(answer);
-        assert_eq!(left(), 0);
+    async fn response_holds_reservation_until_sent() {
+        let memory = Arc::<MemoryLimiter>::default();
+        let reservation = memory.new_reservation(&user("alice"));
+        reservation.reserve(1 << 20).await.expect("memory is available");
+        // Reserving the same amount again has no effect.
+        reservation.reserve(1 << 20).await.expect("memory is available");
+        let body = reservation.hold_until_sent(Bytes::from_static(b"body"));
+        let in_use = || (TOTAL_BYTES / UNIT_BYTES - memory.global.available_permits()) * UNIT_BYTES;
+        assert_eq!((&*body, in_use()), (&b"body"[..], 1 << 20));
+        drop(body);
+        assert_eq!(in_use(), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_user_has_so_many_slots() {
-        let memory = Arc::<Memory>::default();
+    async fn limits_response_permits_per_user() {
+        let memory = Arc::<MemoryLimiter>::default();
         let (alice, bob) = (user("alice"), user("bob"));
         let mut open = Vec::new();
-        for _ in 0..USER_SLOTS {
-            open.push(memory.enter(&alice).await.expect("a free slot"));
+        for _ in 0..USER_RESPONSE_PERMITS {
+            open.push(memory.admit(&alice).await.expect("a permit is available"));
         }
-        assert_eq!(memory.enter(&alice).await.err().expect("all are taken").code, 429);
-        memory.enter(&bob).await.expect("another user has slots of their own");
-        let response = open.pop().expect("there are many").until_sent(Bytes::from_static(b"ok"));
-        assert_eq!(memory.enter(&alice).await.err().expect("it is not sent yet").code, 429);
+        assert_eq!(memory.admit(&alice).await.err().expect("all permits are taken").code, 429);
+        memory.admit(&bob).await.expect("each user has separate permits");
+        let response =
+            open.pop().expect("the list is not empty").hold_until_sent(Bytes::from_static(b"ok"));
+        assert_eq!(
+            memory.admit(&alice).await.err().expect("the response still holds its permit").code,
+            429
+        );
         drop(response);
-        memory.enter(&alice).await.expect("it has been sent");
+        memory.admit(&alice).await.expect("the permit has been released");
     }
 
-    /// Does a step that waits until another task has run on the one thread there is.
-    async fn work_beside_others(share: Share) {
-        let (began, begun) = tokio::sync::oneshot::channel();
+    /// Runs a step that blocks until another task has run on the single worker thread.
+    async fn assert_step_does_not_block_runtime(reservation: MemoryReservation) {
+        let (started_tx, started_rx) = tokio::sync::oneshot::channel();
         let (other, wait) = std::sync::mpsc::channel();
         let step = tokio::spawn(async move {
             let work = async move {
-                began.send(()).expect("the test waits");
+                started_tx.send(()).expect("the receiver is alive");
                 wait.recv_timeout(Duration::from_secs(10))
             };
-            share.work(pin!(work)).await
+            reservation.run_steps(pin!(work)).await
         });
-        begun.await.expect("the step begins");
+        started_rx.await.expect("the step begins");
         tokio::spawn(async move { other.send(()) });
         step.await.expect("no panic").expect("the other task runs meanwhile");
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn a_long_step_delays_no_other_task() {
-        let memory = Arc::<Memory>::default();
-        let large = memory.share(&User::new("alice", &[]));
-        large.cover(LONG_WORK_BYTES).await.expect("free");
-        work_beside_others(large).await;
+    async fn long_step_does_not_delay_other_tasks() {
+        let memory = Arc::<MemoryLimiter>::default();
+        let large = memory.new_reservation(&User::new("alice", &[]));
+        large.reserve(LONG_WORK_BYTES).await.expect("memory is available");
+        assert_step_does_not_block_runtime(large).await;
 
-        let small = memory.share(&User::new("bob", &[]));
-        // The first step only raises a suspicion, which a measured one confirms.
+        let small = memory.new_reservation(&User::new("bob", &[]));
+        // The first slow step only enables measurement. A later step has to confirm the CPU usage.
         for _ in 0..1000 {
-            if small.works_long() {
+            if small.expects_long_step() {
                 break;
             }
             let busy = async {
                 let end = cpu_time() + 2 * LONG_STEP;
                 while cpu_time() < end {}
             };
-            small.work(pin!(busy)).await;
+            small.run_steps(pin!(busy)).await;
         }
-        work_beside_others(small).await;
+        assert_step_does_not_block_runtime(small).await;
     }
 }

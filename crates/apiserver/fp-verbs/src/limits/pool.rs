@@ -1,11 +1,10 @@
-//! Threads for work that takes long: validating and compiling definitions, writing OpenAPI
-//! documents. The threads that answer requests are few, and one busy tenant must not keep them from
-//! the others.
+//! A thread pool for slow work: validating and compiling definitions, and rendering OpenAPI
+//! documents. This keeps one busy tenant from tying up the few request threads.
 //!
-//! Clusters take turns, each with a queue of its own.
+//! Each cluster has its own queue, and the queues are served round-robin.
 //!
-//! The threads have no lower priority than others: a request that needs a schema for the first time
-//! waits for them, and on a busy machine that took as long as the other processes allowed.
+//! The threads run at normal priority, because the first request that uses a schema waits for them.
+//! At a lower priority, other processes on a busy machine could delay that request indefinitely.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -20,22 +19,22 @@ use fp_schema::{ResourceInfo, canceled};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
-use super::turns::Turns;
+use super::keyed_lock::KeyedLock;
 
 /// Limits on waiting jobs, in total and for one cluster. Each job may hold a large object. The
 /// first job of a cluster is always accepted.
 const JOBS_MAX: usize = 512;
-const JOBS_OF_CLUSTER_MAX: usize = 64;
-/// When a client that was refused may try again.
+const JOBS_PER_CLUSTER_MAX: usize = 64;
+/// The `Retry-After` value for rejected requests.
 const RETRY_SECS: u32 = 1;
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The threads end when the last owner drops the pool.
+/// A fair thread pool. Its threads exit when it is dropped.
 pub struct Pool {
     shared: Arc<Shared>,
-    /// Which cluster compiles which resource, by its content.
-    compiling: Turns<(ClusterScope, u64)>,
+    /// Locks for compilations in progress, keyed by cluster and content hash.
+    compiling: KeyedLock<(ClusterScope, u64)>,
 }
 
 #[derive(Default)]
@@ -50,21 +49,21 @@ struct Jobs {
     closed: bool,
 }
 
-/// The number of cores divided by `divisor`, but at least one.
-pub(crate) fn part_of_cores(divisor: usize) -> usize {
+/// Returns the number of cores divided by `divisor`, but at least one.
+pub(crate) fn fraction_of_cores(divisor: usize) -> usize {
     (thread::available_parallelism().map_or(1, usize::from) / divisor).max(1)
 }
 
 impl Default for Pool {
-    /// A pool of half the cores.
+    /// Creates a pool with one thread for every two cores.
     fn default() -> Self {
         let shared = Arc::<Shared>::default();
-        for _ in 0..part_of_cores(2) {
+        for _ in 0..fraction_of_cores(2) {
             let shared = shared.clone();
             let thread = thread::Builder::new().name("long-work".into()).stack_size(STACK_BYTES);
-            thread.spawn(move || shared.work()).expect("the process may start threads");
+            thread.spawn(move || shared.run_worker()).expect("cannot spawn a pool thread");
         }
-        Self { shared, compiling: Turns::default() }
+        Self { shared, compiling: KeyedLock::default() }
     }
 }
 
@@ -75,7 +74,7 @@ impl Drop for Pool {
     }
 }
 
-/// Stops the work of a caller that no longer waits for it.
+/// Cancels a job when its caller stops waiting.
 struct CancelOnDrop(Arc<AtomicBool>);
 
 impl Drop for CancelOnDrop {
@@ -85,23 +84,23 @@ impl Drop for CancelOnDrop {
 }
 
 impl Pool {
-    /// Runs `work` for a request of `scope`. If the caller stops waiting, the work is canceled
+    /// Runs `work` in the queue for `scope`. If the caller stops waiting, the work is canceled
     /// ([`canceled`]).
     ///
     /// # Errors
-    /// 429 if too much is waiting already.
+    /// 429 if the queue is full.
     pub async fn run<T: Send + 'static>(
         &self,
         scope: &ClusterScope,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
         let flag = Arc::new(AtomicBool::new(false));
-        let (done, outcome) = oneshot::channel();
+        let (result_tx, outcome) = oneshot::channel();
         let _cancel = CancelOnDrop(flag.clone());
         let job = move || {
             if !flag.load(Ordering::Relaxed) {
-                // The caller may have gone meanwhile.
-                let _ = done.send(canceled::until(flag, work));
+                // The caller may have stopped waiting.
+                let _ = result_tx.send(canceled::with_flag(flag, work));
             }
         };
         if !self.shared.jobs.lock().add(scope, Box::new(job)) {
@@ -109,11 +108,11 @@ impl Pool {
             return Err(Status::too_many_requests(why, RETRY_SECS));
         }
         self.shared.changed.notify_one();
-        // The panic hook has printed why there is no outcome.
-        outcome.await.map_err(|_| Status::internal("the work on a definition failed"))
+        // The job panicked, and the panic hook has logged the details.
+        outcome.await.map_err(|_| Status::internal("a background job panicked"))
     }
 
-    /// Compiles the schemas of a resource that nobody has used yet.
+    /// Compiles a resource's schemas unless they are already compiled.
     pub async fn compile(
         &self,
         scope: &ClusterScope,
@@ -122,26 +121,26 @@ impl Pool {
         if info.is_compiled() {
             return Ok(());
         }
-        // Take turns within a cluster only, so that no cluster waits for another one's queue.
-        let _turn = self.compiling.take((scope.clone(), info.content_hash)).await;
+        // Lock per cluster, so that a cluster never waits for another cluster's queue.
+        let _guard = self.compiling.lock((scope.clone(), info.content_hash)).await;
         if info.is_compiled() {
             return Ok(());
         }
         let compiled = info.clone();
         let outcome = self.run(scope, move || compiled.ensure_compiled()).await?;
         if let Err(why) = outcome {
-            tracing::warn!(resource = %info.gr, %why, "a schema does not compile: no object is valid");
+            tracing::warn!(resource = %info.gr, %why, "cannot compile a schema; all objects will fail validation");
         }
         Ok(())
     }
 }
 
 impl Jobs {
-    /// False if there is no room.
+    /// Queues a job. Returns false if the queue is full.
     fn add(&mut self, scope: &ClusterScope, job: Job) -> bool {
         let has_room = match self.waiting.len_of(scope) {
             0 => true,
-            n => n < JOBS_OF_CLUSTER_MAX && self.waiting.len() < JOBS_MAX,
+            n => n < JOBS_PER_CLUSTER_MAX && self.waiting.len() < JOBS_MAX,
         };
         if has_room {
             self.waiting.push(scope, job);
@@ -152,7 +151,7 @@ impl Jobs {
 
 impl Shared {
     /// Runs jobs until the pool is dropped.
-    fn work(&self) {
+    fn run_worker(&self) {
         loop {
             let mut jobs = self.jobs.lock();
             let job = loop {
@@ -165,7 +164,7 @@ impl Shared {
                 }
             };
             drop(jobs);
-            // Its caller is told, since the job's sender is dropped.
+            // A panic drops the job's sender, which notifies the caller.
             let _ = catch_unwind(AssertUnwindSafe(job));
         }
     }
@@ -184,39 +183,39 @@ mod tests {
     }
 
     #[test]
-    fn nobody_fills_the_queue() {
+    fn busy_clusters_cannot_lock_out_others() {
         let mut jobs = Jobs::default();
         let mut add = |cluster: String| jobs.add(&scope(&cluster), Box::new(|| {}));
         for cluster in 0..10 {
-            let n_taken = (0..JOBS_MAX).filter(|_| add(format!("busy-{cluster}"))).count();
-            let want = if cluster < 8 { JOBS_OF_CLUSTER_MAX } else { 1 };
-            assert_eq!(n_taken, want, "busy-{cluster}");
+            let n_accepted = (0..JOBS_MAX).filter(|_| add(format!("busy-{cluster}"))).count();
+            let want = if cluster < 8 { JOBS_PER_CLUSTER_MAX } else { 1 };
+            assert_eq!(n_accepted, want, "busy-{cluster}");
         }
         assert!(add("quiet".to_owned()));
     }
 
     #[tokio::test]
-    async fn work_ends_with_its_caller() {
+    async fn cancels_job_when_caller_stops_waiting() {
         let pool = Pool::default();
-        assert_eq!(pool.run(&scope("a1"), || 7).await.expect("room"), 7);
-        let (told, stopped) = oneshot::channel();
+        assert_eq!(pool.run(&scope("a1"), || 7).await.expect("the queue is not full"), 7);
+        let (stopped_tx, stopped) = oneshot::channel();
         let work = move || {
             while !canceled::is_set() {
                 thread::yield_now();
             }
-            told.send(()).expect("the test waits");
+            stopped_tx.send(()).expect("the receiver is alive");
         };
         let scope = scope("a1");
         let run = tokio::time::timeout(Duration::from_millis(20), pool.run(&scope, work));
-        assert!(run.await.is_err(), "the work goes on until it is canceled");
+        assert!(run.await.is_err(), "the job should run until it is canceled");
         stopped.await.expect("the work has stopped");
     }
 
     #[tokio::test]
-    async fn a_panic_is_one_callers() {
+    async fn panic_fails_only_one_job() {
         let pool = Pool::default();
-        let failed = pool.run(&scope("a1"), || panic!("on purpose")).await;
+        let failed = pool.run(&scope("a1"), || panic!("deliberate panic")).await;
         assert_eq!(failed.map_err(|status: Status| status.code), Err::<(), _>(500));
-        assert_eq!(pool.run(&scope("a1"), || 7).await.expect("room"), 7);
+        assert_eq!(pool.run(&scope("a1"), || 7).await.expect("the queue is not full"), 7);
     }
 }

@@ -1,14 +1,15 @@
-//! get.
+//! The get verb.
 
 use fp_object::status::Status;
 
 use crate::request::{Query, options};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
 use crate::status::from_registry;
-use crate::target::Target;
 
-/// One object, or the `status` subresource, which reads the whole object too.
-pub async fn get(target: Target<'_>, query: &Query) -> Result<Response, Status> {
+/// Returns a single object. This also serves the `status` subresource, which returns the whole
+/// object.
+pub async fn get(target: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
     let freshness = options::get_freshness(query)?;
     let found = target.surface.backend.get(target.info, &target.key(), freshness).await;
     let entry = found

@@ -1,4 +1,4 @@
-//! list, and its answer.
+//! The list verb and its result.
 
 use std::sync::{Arc, Weak};
 
@@ -8,14 +8,14 @@ use fp_object::status::Status;
 use fp_registry::{Backend, Error, Freshness, ListQuery, Page};
 use fp_schema::ResourceInfo;
 
-use super::lens::Lens;
+use super::continue_token::ContinueToken;
+use super::projection::Projection;
 use super::select::Selection;
-use super::token::Token;
 use crate::request::Query;
 use crate::request::options::ListOptions;
+use crate::resolved_request::ResolvedRequest;
 use crate::status::{about, from_registry};
-use crate::target::Target;
-use crate::view::{Content, View};
+use crate::view::{ObjectBody, ObjectView};
 
 const CONTINUE_EXPIRED: &str = "The provided continue parameter is too old \
     to display a consistent list result. You can start a new list without \
@@ -25,8 +25,8 @@ const CONTINUE_EXPIRED: &str = "The provided continue parameter is too old \
     modified, or deleted between the time the first chunk was returned \
     and now may show up in the list.";
 
-/// How many unreadable objects a warning names.
-const NAMED_MAX: usize = 10;
+/// The maximum number of unreadable objects listed in a warning.
+const WARNING_NAMES_MAX: usize = 10;
 
 /// `metadata` of a list.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +36,7 @@ pub struct ListMeta {
     pub remaining: Option<u64>,
 }
 
-/// The answer of a list. Its objects are read while they are sent.
+/// The result of a list. Its objects are read lazily as they are sent.
 pub struct List {
     pub info: Arc<ResourceInfo>,
     pub version: Arc<str>,
@@ -47,10 +47,10 @@ pub struct List {
 impl List {
     /// `revision` is the one at which the objects were read.
     pub(crate) fn new(
-        target: Target<'_>,
+        target: ResolvedRequest<'_>,
         revision: Revision,
         meta: ListMeta,
-        source: Source,
+        source: ItemSource,
     ) -> Self {
         let backend = target.surface.backend.clone();
         let items = Items { source, n_read: 0, backend, revision };
@@ -58,62 +58,66 @@ impl List {
     }
 }
 
-/// A list's objects in order, of which some have been read. A clone starts where this one is.
+/// A cursor over a list's objects. A clone continues from the same position.
 #[derive(Clone)]
 pub struct Items {
-    source: Source,
+    source: ItemSource,
     n_read: usize,
     backend: Arc<dyn Backend>,
     revision: Revision,
 }
 
 #[derive(Clone)]
-pub(crate) enum Source {
-    Stored(Arc<Lens>, Arc<Vec<Arc<Entry>>>),
-    Ready(Arc<Vec<View>>),
-    /// See [`Items::let_go`].
-    Loose(Arc<Lens>, Arc<[Loose]>),
+pub(crate) enum ItemSource {
+    Stored(Arc<Projection>, Arc<Vec<Arc<Entry>>>),
+    Ready(Arc<Vec<ObjectView>>),
+    /// See [`Items::downgrade`].
+    Weak(Arc<Projection>, Arc<[WeakEntry]>),
 }
 
 /// An object that the list does not keep in memory.
-pub(crate) struct Loose {
+pub(crate) struct WeakEntry {
     key: ObjectKey,
     json_len: usize,
     entry: Weak<Entry>,
 }
 
 impl Items {
-    /// Stops keeping the objects in memory, for a client that may read slowly. If an object changes
-    /// before it is sent, its old state is read from the store's history.
-    pub fn let_go(&mut self) {
-        let Source::Stored(lens, entries) = &self.source else { return };
+    /// Switches to weak references, so that a slow client does not pin the objects in memory. If an
+    /// object changes before it is sent, its old state is read from the store's history.
+    pub fn downgrade(&mut self) {
+        let ItemSource::Stored(projection, entries) = &self.source else { return };
         // The objects of a mixed list come from several tables, so a key does not identify them.
-        if !lens.mixed {
-            let loose = entries.iter().map(|entry| Loose {
+        if !projection.mixed {
+            let weak = entries.iter().map(|entry| WeakEntry {
                 key: entry.key.clone(),
                 json_len: entry.json.len(),
                 entry: Arc::downgrade(entry),
             });
-            self.source = Source::Loose(lens.clone(), loose.collect());
+            self.source = ItemSource::Weak(projection.clone(), weak.collect());
         }
     }
 
-    async fn read(&self, lens: &Lens, loose: &Loose) -> Result<Arc<Entry>, Status> {
-        if let Some(entry) = loose.entry.upgrade() {
+    async fn read(&self, projection: &Projection, weak: &WeakEntry) -> Result<Arc<Entry>, Status> {
+        if let Some(entry) = weak.entry.upgrade() {
             return Ok(entry);
         }
-        let at = Freshness::Exact(self.revision);
-        let about = about(&lens.info, &loose.key.name);
-        let found = self.backend.get(&lens.info, &loose.key, at).await;
+        let freshness = Freshness::Exact(self.revision);
+        let about = about(&projection.info, &weak.key.name);
+        let found = self.backend.get(&projection.info, &weak.key, freshness).await;
         found.map_err(|error| from_registry(&error, about))?.ok_or_else(|| Status::not_found(about))
     }
 
-    /// The next objects, until they have `wanted` bytes of JSON, and how many they have; `None`
-    /// after the last one. A webhook may be asked for them, and may leave none.
-    pub async fn next(&mut self, wanted: usize) -> Result<Option<(Vec<View>, usize)>, Status> {
+    /// Returns the next batch of about `target_bytes` of JSON and its actual size, or `None` at the
+    /// end. The batch can be empty if its objects no longer match the selector after webhook
+    /// conversion.
+    pub async fn next(
+        &mut self,
+        target_bytes: usize,
+    ) -> Result<Option<(Vec<ObjectView>, usize)>, Status> {
         let start = self.n_read;
         let mut bytes = 0;
-        while bytes < wanted
+        while bytes < target_bytes
             && let Some(len) = self.len_of(self.n_read)
         {
             self.n_read += 1;
@@ -124,24 +128,26 @@ impl Items {
             return Ok(None);
         }
         let views = match &self.source {
-            Source::Stored(lens, entries) => lens.selected(entries[range].to_vec()).await?,
-            Source::Ready(views) => views[range].to_vec(),
-            Source::Loose(lens, all) => {
+            ItemSource::Stored(projection, entries) => {
+                projection.select_views(entries[range].to_vec()).await?
+            }
+            ItemSource::Ready(views) => views[range].to_vec(),
+            ItemSource::Weak(projection, all) => {
                 let mut entries = Vec::with_capacity(range.len());
-                for loose in &all[range] {
-                    entries.push(self.read(lens, loose).await?);
+                for weak in &all[range] {
+                    entries.push(self.read(projection, weak).await?);
                 }
-                lens.selected(entries).await?
+                projection.select_views(entries).await?
             }
         };
         Ok(Some((views, bytes)))
     }
 
-    /// How much JSON is left to read, unless it is more than `max`.
-    pub fn bytes_within(&self, max: usize) -> Option<usize> {
+    /// Returns the JSON size of the remaining objects, or `None` if it exceeds `max`.
+    pub fn remaining_bytes_up_to(&self, max: usize) -> Option<usize> {
         let mut bytes = 0;
-        for at in self.n_read.. {
-            match self.len_of(at) {
+        for index in self.n_read.. {
+            match self.len_of(index) {
                 Some(len) if bytes + len <= max => bytes += len,
                 Some(_) => return None,
                 None => break,
@@ -150,14 +156,14 @@ impl Items {
         Some(bytes)
     }
 
-    fn len_of(&self, at: usize) -> Option<usize> {
-        // Every object takes some space in the answer, if only a comma.
+    fn len_of(&self, index: usize) -> Option<usize> {
+        // Add one byte for the separating comma.
         let len = match &self.source {
-            Source::Stored(_, entries) => entries.get(at)?.json.len(),
-            Source::Loose(_, all) => all.get(at)?.json_len,
-            Source::Ready(views) => match &views.get(at)?.content {
-                Content::Entry(entry) => entry.json.len(),
-                Content::Object(object) => fp_object::json::length(&**object),
+            ItemSource::Stored(_, entries) => entries.get(index)?.json.len(),
+            ItemSource::Weak(_, all) => all.get(index)?.json_len,
+            ItemSource::Ready(views) => match &views.get(index)?.body {
+                ObjectBody::Entry(entry) => entry.json.len(),
+                ObjectBody::Object(object) => fp_object::json::encoded_len(&**object),
             },
         };
         Some(len + 1)
@@ -165,28 +171,29 @@ impl Items {
 }
 
 pub(crate) async fn list(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     query: &Query,
     warnings: &mut Vec<String>,
 ) -> Result<List, Status> {
     let options = ListOptions::parse(query, false)?;
     let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;
-    let lens = Lens::new(target, selection);
-    let (page, meta) = page(target, &options, &lens.selection).await?;
-    warnings.extend(incomplete(target.info, &page.unreadable));
-    let source = Source::Stored(Arc::new(lens), Arc::new(page.entries));
+    let projection = Projection::new(target, selection);
+    let (page, meta) = read_page(target, &options, &projection.selection).await?;
+    warnings.extend(unreadable_warning(target.info, &page.unreadable));
+    let source = ItemSource::Stored(Arc::new(projection), Arc::new(page.entries));
     Ok(List::new(target, page.revision, meta, source))
 }
 
-/// Kubernetes refuses such a list as a whole. Then one bad row would stop every client that lists.
-fn incomplete(info: &ResourceInfo, unreadable: &[ObjectKey]) -> Option<String> {
+/// Builds a warning about unreadable objects. Kubernetes fails the whole list instead, which lets
+/// one bad row break every client that lists the resource.
+fn unreadable_warning(info: &ResourceInfo, unreadable: &[ObjectKey]) -> Option<String> {
     let name = |key: &ObjectKey| match &*key.namespace {
         "" => format!("{:?}", &*key.name),
         namespace => format!("\"{namespace}/{}\"", key.name),
     };
-    let mut names: Vec<_> = unreadable.iter().take(NAMED_MAX).map(name).collect();
-    if unreadable.len() > NAMED_MAX {
-        names.push(format!("and {} more", unreadable.len() - NAMED_MAX));
+    let mut names: Vec<_> = unreadable.iter().take(WARNING_NAMES_MAX).map(name).collect();
+    if unreadable.len() > WARNING_NAMES_MAX {
+        names.push(format!("and {} more", unreadable.len() - WARNING_NAMES_MAX));
     }
     let resource = &info.gr.resource;
     (!names.is_empty()).then(|| {
@@ -194,13 +201,14 @@ fn incomplete(info: &ResourceInfo, unreadable: &[ObjectKey]) -> Option<String> {
     })
 }
 
-/// One page of what a list (or deletecollection) selects, and the list's metadata.
-pub(crate) async fn page(
-    target: Target<'_>,
+/// Reads one page of the objects selected by a list or deletecollection, along with the list
+/// metadata.
+pub(crate) async fn read_page(
+    target: ResolvedRequest<'_>,
     options: &ListOptions<'_>,
     selection: &Selection,
 ) -> Result<(Page, ListMeta), Status> {
-    let place = selection.narrow(target).place();
+    let collection = selection.narrow(target).collection();
     let token = match options.continue_token {
         "" => None,
         _ if options.revision.is_some_and(|r| r != Revision::ZERO) => {
@@ -208,45 +216,51 @@ pub(crate) async fn page(
                 "specifying resource version is not allowed when using continue",
             ));
         }
-        text => Some(Token::decode(text, target.scope, target.info.namespaced(), place.namespace)?),
+        text => Some(ContinueToken::decode(
+            text,
+            target.scope,
+            target.info.namespaced(),
+            collection.namespace,
+        )?),
     };
     let freshness = match &token {
         None => options.freshness(),
         Some(token) => token.revision.map_or(Freshness::Newest, Freshness::Exact),
     };
-    let _turn =
-        match target.share.filter(|_| target.surface.backend.reads_history(&place, freshness)) {
-            Some(share) => Some(share.history_turn().await?),
-            None => None,
-        };
+    let _guard = match target
+        .reservation
+        .filter(|_| target.surface.backend.reads_history(&collection, freshness))
+    {
+        Some(reservation) => Some(reservation.acquire_history_permit().await?),
+        None => None,
+    };
     let filter = |entry: &Entry| selection.matches(entry);
     let query = ListQuery {
         freshness,
         start_after: token.as_ref().map(|t| &t.after),
-        // Kubernetes' cache ignores a limit when any state will do.
+        // Kubernetes' watch cache ignores the limit at resourceVersion 0.
         limit: if freshness == Freshness::Any { 0 } else { options.limit },
         filter: if selection.is_empty() { None } else { Some(&filter) },
     };
-    let page =
-        target.surface.backend.list(place, query).await.map_err(|error| match (error, &token) {
+    let page = target.surface.backend.list(collection, query).await.map_err(|error| {
+        match (error, &token) {
             (Error::Compacted { .. }, Some(token)) => {
                 let mut status = Status::expired(CONTINUE_EXPIRED);
                 status.continue_token =
-                    Some(Token { revision: None, after: token.after.clone() }.encode());
+                    Some(ContinueToken { revision: None, after: token.after.clone() }.encode());
                 status
             }
             (error, _) => from_registry(&error, target.about()),
-        })?;
-    let meta = meta(&page, selection);
+        }
+    })?;
+    let meta = build_meta(&page, selection);
     Ok((page, meta))
 }
 
-fn meta(page: &Page, selection: &Selection) -> ListMeta {
-    let continue_token = page
-        .entries
-        .last()
-        .filter(|_| page.more)
-        .map(|last| Token { revision: Some(page.revision), after: last.key.clone() }.encode());
+fn build_meta(page: &Page, selection: &Selection) -> ListMeta {
+    let continue_token = page.entries.last().filter(|_| page.more).map(|last| {
+        ContinueToken { revision: Some(page.revision), after: last.key.clone() }.encode()
+    });
     ListMeta {
         resource_version: page.revision.to_string(),
         remaining: page.remaining.filter(|_| selection.is_empty() && continue_token.is_some()),

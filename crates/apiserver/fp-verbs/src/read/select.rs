@@ -1,7 +1,9 @@
-//! Label and field selectors of a request, applied to entries.
+//! Matches entries against a request's label and field selectors.
 //!
-//! Labels and `metadata.name`/`namespace` are read from the entry; only other fields make the body
-//! parse. Sources: apimachinery's `runtime/conversion.go` (field labels), apiextensions'
+//! Labels, `metadata.name` and `metadata.namespace` are read directly from the entry. Only other
+//! fields require parsing the JSON.
+//!
+//! Sources: apimachinery's `runtime/conversion.go` (field labels), apiextensions'
 //! `registry/customresource/strategy.go`.
 
 use std::borrow::Cow;
@@ -12,19 +14,19 @@ use fp_object::meta::Meta;
 use fp_object::selector::{FieldSelector, LabelSelector};
 use fp_object::status::Status;
 use fp_object::{Object, Value};
-use fp_schema::{Convert, ResourceInfo, VersionInfo};
+use fp_schema::{Converter, ResourceInfo, VersionInfo};
 
-use crate::target::Target;
+use crate::resolved_request::ResolvedRequest;
 use crate::view;
 
-/// What a list, watch or deletecollection selects.
+/// The parsed selectors of a list, watch or deletecollection.
 pub struct Selection {
     labels: LabelSelector,
     fields: FieldSelector,
     info: Arc<ResourceInfo>,
-    /// The version of the request: a field may be elsewhere in another.
+    /// The request's API version. Field paths can differ between versions.
     version: Arc<str>,
-    /// Some field is not part of the key.
+    /// Whether the field selector refers to anything other than the name and namespace.
     needs_body: bool,
 }
 
@@ -41,34 +43,34 @@ impl Selection {
             FieldSelector::parse(fields).map_err(|e| Status::bad_request(e.to_string()))?;
         let mut needs_body = false;
         for term in fields.terms() {
-            needs_body |= !is_key(&term.field);
+            needs_body |= !is_key_field(&term.field);
             check_field(info, version, &term.field)?;
         }
         let version = version.name.clone();
         Ok(Self { labels, fields, info: info.clone(), version, needs_body })
     }
 
-    /// Selects everything.
+    /// Returns whether there are no selectors, so that everything matches.
     pub fn is_empty(&self) -> bool {
         self.labels.is_empty() && self.fields.is_empty()
     }
 
-    /// The same request in the one namespace that the selection leaves.
-    pub fn narrow<'a>(&'a self, target: Target<'a>) -> Target<'a> {
+    /// Restricts the request to one namespace if the field selector requires that namespace.
+    pub fn narrow<'a>(&'a self, target: ResolvedRequest<'a>) -> ResolvedRequest<'a> {
         match self.fields.requires_exact("metadata.namespace") {
             Some(namespace)
                 if target.namespace.is_empty()
                     && target.info.namespaced()
                     && !namespace.is_empty() =>
             {
-                Target { namespace, ..target }
+                ResolvedRequest { namespace, ..target }
             }
             _ => target,
         }
     }
 
-    /// Whether the entry is selected, or may be: where only a webhook could tell its fields,
-    /// [`Selection::decides`] is to be asked too.
+    /// Returns whether the entry may match. If its fields are only known after webhook conversion,
+    /// this returns true and the caller must also check [`Selection::matches_converted`].
     pub fn matches(&self, entry: &Entry) -> bool {
         if !self.labels.matches(&entry.labels) {
             return false;
@@ -80,21 +82,22 @@ impl Selection {
             return self.matches_fields(entry, None);
         }
         let version = self.info.version(&self.version);
-        match version.map(|version| view::without_calls(&self.info, version, entry)) {
+        match version.map(|version| view::read_without_webhook(&self.info, version, entry)) {
             Some(None) => true,
             Some(object) => self.matches_fields(entry, object.as_ref()),
-            // Metadata of many definitions, of which this may lack the version.
+            // In a mixed read, this definition may not have the requested version.
             None => self.matches_fields(entry, Some(&entry.object())),
         }
     }
 
-    /// Whether what `matches` lets pass is to be looked at in the version of the request.
-    pub fn needs_calls(&self) -> bool {
-        self.needs_body && matches!(self.info.convert, Some(Convert::Webhook(_)))
+    /// Returns whether entries that pass `matches` must be checked again after webhook conversion.
+    pub fn needs_webhook(&self) -> bool {
+        self.needs_body && matches!(self.info.convert, Some(Converter::Webhook(_)))
     }
 
-    /// Whether an entry that `matches`, in the version of the request, is selected.
-    pub fn decides(&self, entry: &Entry, object: &Object) -> bool {
+    /// Checks the field selector against an object that has been converted to the request's
+    /// version.
+    pub fn matches_converted(&self, entry: &Entry, object: &Object) -> bool {
         self.matches_fields(entry, Some(object))
     }
 
@@ -102,19 +105,21 @@ impl Selection {
         self.fields.matches(|label| match label {
             "metadata.name" => Cow::Borrowed(&*entry.key.name),
             "metadata.namespace" => Cow::Borrowed(&*entry.key.namespace),
-            other => Cow::Owned(object.map(|o| field(&self.info, o, other)).unwrap_or_default()),
+            other => {
+                Cow::Owned(object.map(|o| field_value(&self.info, o, other)).unwrap_or_default())
+            }
         })
     }
 }
 
-fn is_key(label: &str) -> bool {
+fn is_key_field(label: &str) -> bool {
     matches!(label, "metadata.name" | "metadata.namespace")
 }
 
-/// A field label that the resource does not know is a 400.
+/// Returns a 400 if the resource does not support a field label.
 fn check_field(info: &ResourceInfo, version: &VersionInfo, label: &str) -> Result<(), Status> {
-    let known = match info.strategy {
-        Some(strategy) => is_key(label) || strategy.field_labels.contains(&label),
+    let is_supported = match info.strategy {
+        Some(strategy) => is_key_field(label) || strategy.field_labels.contains(&label),
         None => {
             label == "metadata.name"
                 || (label == "metadata.namespace" && info.namespaced())
@@ -122,7 +127,7 @@ fn check_field(info: &ResourceInfo, version: &VersionInfo, label: &str) -> Resul
         }
     };
     match info.strategy {
-        _ if known => Ok(()),
+        _ if is_supported => Ok(()),
         Some(strategy) if strategy.field_labels.is_empty() => Err(Status::bad_request(format!(
             "{label:?} is not a known field selector: only \"metadata.name\", \"metadata.namespace\""
         ))),
@@ -130,7 +135,7 @@ fn check_field(info: &ResourceInfo, version: &VersionInfo, label: &str) -> Resul
     }
 }
 
-fn field(info: &ResourceInfo, object: &Object, label: &str) -> String {
+fn field_value(info: &ResourceInfo, object: &Object, label: &str) -> String {
     if let Some(strategy) = info.strategy {
         return (strategy.field_value)(object, label);
     }

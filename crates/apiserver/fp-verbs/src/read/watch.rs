@@ -1,42 +1,44 @@
-//! watch: a registry's changes as the events of one request.
+//! The watch verb, which turns registry changes into watch events.
 //!
-//! Invariants: a bookmark names a revision only when everything up to it has been handed out; an
-//! object that leaves the selection is DELETED, one that enters is ADDED (apiserver's
-//! `storage/cacher/cache_watcher.go`).
+//! Invariants (as in apiserver's `storage/cacher/cache_watcher.go`):
+//! - A bookmark is only sent after all events up to its revision.
+//! - An object that stops matching the selectors is reported as DELETED, and an object that starts
+//!   matching is reported as ADDED.
 
 use std::time::Duration;
 
 use fp_base::Revision;
 use fp_object::status::Status;
-use fp_registry::{Error, Freshness, Step, Watch, WatchFrom};
+use fp_registry::{Error, Freshness, Watch, WatchFrom, WatchItem};
 use tokio::sync::watch::Receiver;
 use tokio::time::Instant;
 
-use super::lens::Lens;
+use super::projection::Projection;
 use super::select::Selection;
-use crate::limits::memory::{OBJECT_FACTOR, Share};
+use crate::limits::memory::{MemoryReservation, OBJECT_FACTOR};
 use crate::request::Query;
 use crate::request::options::ListOptions;
-use crate::response::{Response, WatchAnswer, WatchEvents};
+use crate::resolved_request::ResolvedRequest;
+use crate::response::{Response, WatchEvents, WatchResponse};
 use crate::status::{from_registry, too_new, watch_expired};
-use crate::target::Target;
 use crate::view::WatchEvent;
 
-/// Steps up to this size do not count as large requests.
-const UNPAID_BYTES_MAX: usize = 64 << 10;
-/// What a watch takes that reads changes from the store: a batch and a change, old and new.
-const BEHIND_BYTES: usize = 2 * (fp_store::BATCH_BYTES_MAX + (2 << 20));
-/// A byte of a selector, parsed.
+/// Batches up to this size need no memory reservation.
+const UNRESERVED_BYTES_MAX: usize = 64 << 10;
+/// The memory reserved while a watch reads from the store's log. It covers the old and new objects
+/// of one batch plus one change.
+const LOG_READ_BYTES: usize = 2 * (fp_store::BATCH_BYTES_MAX + (2 << 20));
+/// The memory used by a parsed selector, as a multiple of its length.
 const SELECTOR_FACTOR: usize = 80;
-/// The longest that a watch may ask for: a moment that is further away cannot be told.
+/// The maximum timeout. A much larger value could overflow `Instant`.
 const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
-/// How often a watch that allows it gets a bookmark.
+/// The interval between bookmarks, if the client has enabled them.
 const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
-/// A watch that names no `timeoutSeconds` ends after this long, up to twice as long
+/// A watch without `timeoutSeconds` lasts between one and two times this long
 /// (`--min-request-timeout`).
-const TIMEOUT_LEAST: Duration = Duration::from_secs(1800);
+const DEFAULT_TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 
-pub async fn watch(target: Target<'_>, query: &Query) -> Result<Response, Status> {
+pub async fn watch(target: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
     let options = ListOptions::parse(query, true)?;
     let selector_bytes = SELECTOR_FACTOR * (options.labels.len() + options.fields.len());
     // The request context and its audit record live as long as the watch. A tenant chooses the size of
@@ -45,155 +47,164 @@ pub async fn watch(target: Target<'_>, query: &Query) -> Result<Response, Status
     let user_bytes =
         impersonated.map_or(0, |user| user.name.len() + user.uid.len() + user.attribute_bytes());
     let context_bytes = 2 * (user_bytes + target.namespace.len());
-    let lasting = match target.share {
-        Some(share) => Some(share.of_watch(selector_bytes + context_bytes).await?),
+    let watch_reservation = match target.reservation {
+        Some(reservation) => Some(reservation.for_watch(selector_bytes + context_bytes).await?),
         None => None,
     };
     let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;
-    let gone = target.surface.directory.ends(target.scope, &target.info.gr);
-    let changed = target.surface.resolver.ends(target.scope, target.info);
-    let begun = begin(selection.narrow(target), &options).await;
-    let source = match begun {
-        Ok(watch) => Source::Running(watch),
-        // Once a request is well-formed and allowed, what fails is an ERROR event: clients expect
-        // it in the stream, whether it happens at the start or later.
-        Err(status) => Source::Failed(Some(status)),
+    let cluster_closed = target.surface.directory.watch_stop_signal(target.scope, &target.info.gr);
+    let definition_changed = target.surface.resolver.watch_stop_signal(target.scope, target.info);
+    let started = start_watch(selection.narrow(target), &options).await;
+    let source = match started {
+        Ok(watch) => WatchSource::Running(watch),
+        // Once a request is valid and authorized, failures are sent as ERROR events. Clients expect
+        // them in the stream even if they happen at the start.
+        Err(status) => WatchSource::Finished(Some(status)),
     };
     let now = Instant::now();
     let timeout = options
         .timeout_secs
-        .map_or_else(timeout, |secs| Duration::from_secs(secs).min(TIMEOUT_MAX));
-    let lens = Lens::new(target, selection);
-    let events = Stream {
+        .map_or_else(jittered_timeout, |secs| Duration::from_secs(secs).min(TIMEOUT_MAX));
+    let projection = Projection::new(target, selection);
+    let events = EventStream {
         source,
-        asked: options.revision.unwrap_or_default(),
-        lens,
+        last_revision: options.revision.unwrap_or_default(),
+        projection,
         bookmarks: options.bookmarks,
-        initial: options.initial_events == Some(true),
-        unsent: false,
-        share: target.share.map(Share::of_events),
-        _lasting: lasting,
+        is_sending_initial: options.initial_events == Some(true),
+        has_unsent_events: false,
+        reservation: target.reservation.map(MemoryReservation::for_events),
+        _watch_reservation: watch_reservation,
         next_bookmark: now + BOOKMARK_EVERY,
         deadline: now + timeout,
-        gone,
-        changed,
+        cluster_closed,
+        definition_changed,
     };
-    Ok(Response::Watch(WatchAnswer {
+    Ok(Response::Watch(WatchResponse {
         info: target.info.clone(),
         version: target.version.name.clone(),
         events: Box::new(events),
     }))
 }
 
-/// Spread out, so that watches that began together do not end together.
-fn timeout() -> Duration {
-    TIMEOUT_LEAST.mul_f64(1.0 + fastrand::f64())
+/// Returns a random timeout, so that watches that start together do not end together.
+fn jittered_timeout() -> Duration {
+    DEFAULT_TIMEOUT_MIN.mul_f64(1.0 + fastrand::f64())
 }
 
-async fn begin(target: Target<'_>, options: &ListOptions<'_>) -> Result<Box<dyn Watch>, Status> {
+async fn start_watch(
+    target: ResolvedRequest<'_>,
+    options: &ListOptions<'_>,
+) -> Result<Box<dyn Watch>, Status> {
     let backend = &target.surface.backend;
-    let failed = |e: Error| match e {
-        Error::Compacted { asked, oldest } => watch_expired(asked.0, oldest.0),
-        Error::TooNew { asked, newest } => too_new(asked.0, newest.0),
+    let to_status = |e: Error| match e {
+        Error::Compacted { requested: asked, oldest } => watch_expired(asked.0, oldest.0),
+        Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
         other => from_registry(&other, target.about()),
     };
     let from = match (options.initial_events, options.revision) {
         (Some(true), None) => WatchFrom::Start { fresh: true },
         (Some(true), Some(Revision::ZERO)) => WatchFrom::Start { fresh: false },
         (Some(true), Some(at)) => {
-            backend.revision(Freshness::AtLeast(at)).await.map_err(failed)?;
+            backend.revision(Freshness::AtLeast(at)).await.map_err(to_status)?;
             WatchFrom::Start { fresh: false }
         }
-        (_, None) => WatchFrom::After(backend.revision(Freshness::Newest).await.map_err(failed)?),
+        (_, None) => {
+            WatchFrom::After(backend.revision(Freshness::Newest).await.map_err(to_status)?)
+        }
         (_, Some(Revision::ZERO)) => {
-            WatchFrom::After(backend.revision(Freshness::Any).await.map_err(failed)?)
+            WatchFrom::After(backend.revision(Freshness::Any).await.map_err(to_status)?)
         }
         (_, Some(at)) => WatchFrom::After(at),
     };
-    backend.watch(target.place(), from).await.map_err(failed)
+    backend.watch(target.collection(), from).await.map_err(to_status)
 }
 
-enum Source {
+enum WatchSource {
     Running(Box<dyn Watch>),
-    /// The error to hand out; `None` when that is done.
-    Failed(Option<Status>),
+    /// The watch has ended. Holds an error if one still has to be sent.
+    Finished(Option<Status>),
 }
 
-struct Stream {
-    source: Source,
-    asked: Revision,
-    lens: Lens,
-    /// Pays for the events that are on their way to the client.
-    share: Option<Share>,
-    /// See [`Share::of_watch`].
-    _lasting: Option<Share>,
+struct EventStream {
+    source: WatchSource,
+    last_revision: Revision,
+    projection: Projection,
+    /// Accounts for the events that are being sent to the client.
+    reservation: Option<MemoryReservation>,
+    /// See [`MemoryReservation::for_watch`].
+    _watch_reservation: Option<MemoryReservation>,
     bookmarks: bool,
     /// The initial objects are not complete yet.
-    initial: bool,
-    /// Steps have been taken from `source`, but their events have not been returned. If the caller
-    /// stopped waiting for them, it must not get a bookmark.
-    unsent: bool,
+    is_sending_initial: bool,
+    /// Items have been taken from `source`, but their events have not been returned. If `next` is
+    /// cancelled at that point, a bookmark would skip them.
+    has_unsent_events: bool,
     next_bookmark: Instant,
     deadline: Instant,
-    /// Its cluster has gone, or its resource is defined otherwise.
-    gone: Option<Receiver<bool>>,
-    changed: Option<Receiver<bool>>,
+    /// The watch closes when this signal or `definition_changed` becomes true.
+    cluster_closed: Option<Receiver<bool>>,
+    definition_changed: Option<Receiver<bool>>,
 }
 
-/// Why a wait ended.
-enum Woken {
-    Steps(Result<Vec<Step>, Error>),
+/// The reason why the watch woke up.
+enum WakeReason {
+    Items(Result<Vec<WatchItem>, Error>),
     Bookmark,
-    Over,
+    Close,
 }
 
 #[async_trait::async_trait]
-impl WatchEvents for Stream {
+impl WatchEvents for EventStream {
     async fn next(&mut self) -> Option<Vec<WatchEvent>> {
-        // What was returned before has been sent, or all but a little.
-        self.share.iter().for_each(Share::release);
+        // By now, nearly all of the previous batch has been sent.
+        self.reservation.iter().for_each(MemoryReservation::release);
         loop {
-            let woken = match &mut self.source {
-                Source::Failed(status) => return status.take().map(|s| vec![WatchEvent::Error(s)]),
-                Source::Running(watch) => {
+            let reason = match &mut self.source {
+                WatchSource::Finished(status) => {
+                    return status.take().map(|s| vec![WatchEvent::Error(s)]);
+                }
+                WatchSource::Running(watch) => {
                     let wake_at = if self.bookmarks {
                         self.next_bookmark.min(self.deadline)
                     } else {
                         self.deadline
                     };
                     let next = async {
-                        if let Some(share) = self.share.as_ref().filter(|_| watch.is_behind()) {
-                            share.cover_later(BEHIND_BYTES).await;
+                        if let Some(reservation) =
+                            self.reservation.as_ref().filter(|_| watch.is_behind())
+                        {
+                            reservation.reserve_with_retry(LOG_READ_BYTES).await;
                         }
                         watch.next().await
                     };
                     tokio::select! {
                         biased;
-                        () = turned(&mut self.gone) => Woken::Over,
-                        steps = next => Woken::Steps(steps),
-                        // What was to be seen by the old definition is seen first.
-                        () = turned(&mut self.changed) => Woken::Over,
+                        () = wait_for_signal(&mut self.cluster_closed) => WakeReason::Close,
+                        items = next => WakeReason::Items(items),
+                        // Deliver pending events before closing because of a definition change.
+                        () = wait_for_signal(&mut self.definition_changed) => WakeReason::Close,
                         () = tokio::time::sleep_until(wake_at) => {
-                            if Instant::now() >= self.deadline { Woken::Over } else { Woken::Bookmark }
+                            if Instant::now() >= self.deadline { WakeReason::Close } else { WakeReason::Bookmark }
                         }
                     }
                 }
             };
-            let events = match woken {
-                Woken::Steps(Ok(steps)) => {
-                    self.unsent = true;
-                    let events = self.events(steps).await;
-                    self.unsent = false;
+            let events = match reason {
+                WakeReason::Items(Ok(items)) => {
+                    self.has_unsent_events = true;
+                    let events = self.build_events(items).await;
+                    self.has_unsent_events = false;
                     events
                 }
-                Woken::Steps(Err(error)) => {
-                    self.source = Source::Failed(None);
-                    vec![WatchEvent::Error(self.status(&error))]
+                WakeReason::Items(Err(error)) => {
+                    self.source = WatchSource::Finished(None);
+                    vec![WatchEvent::Error(self.error_status(&error))]
                 }
-                Woken::Bookmark => self.bookmark().into_iter().collect(),
-                Woken::Over => {
+                WakeReason::Bookmark => self.bookmark().into_iter().collect(),
+                WakeReason::Close => {
                     let last: Vec<WatchEvent> = self.bookmark().into_iter().collect();
-                    self.source = Source::Failed(None);
+                    self.source = WatchSource::Finished(None);
                     last
                 }
             };
@@ -203,61 +214,63 @@ impl WatchEvents for Stream {
         }
     }
 
-    /// A bookmark, if the watch wants one; none before the initial objects are complete.
+    /// Returns a bookmark if they are enabled and the initial objects are complete.
     fn bookmark(&mut self) -> Option<WatchEvent> {
         self.next_bookmark = Instant::now() + BOOKMARK_EVERY;
-        let Source::Running(watch) = &mut self.source else { return None };
-        if !self.bookmarks || self.initial || self.unsent {
+        let WatchSource::Running(watch) = &mut self.source else { return None };
+        if !self.bookmarks || self.is_sending_initial || self.has_unsent_events {
             return None;
         }
         let revision = watch.progress();
-        self.asked = self.asked.max(revision);
+        self.last_revision = self.last_revision.max(revision);
         (revision > Revision::ZERO)
             .then_some(WatchEvent::Bookmark { revision, initial_events_end: false })
     }
 }
 
-/// Ends when it has turned true; never, when there is nothing to wait for.
-async fn turned(receiver: &mut Option<Receiver<bool>>) {
+/// Waits until the signal becomes true. Never returns if there is no signal.
+async fn wait_for_signal(receiver: &mut Option<Receiver<bool>>) {
     if let Some(receiver) = receiver
-        && receiver.wait_for(|turned| *turned).await.is_ok()
+        && receiver.wait_for(|is_set| *is_set).await.is_ok()
     {
         return;
     }
     std::future::pending().await
 }
 
-impl Stream {
-    fn status(&self, error: &Error) -> Status {
+impl EventStream {
+    fn error_status(&self, error: &Error) -> Status {
         match error {
-            Error::Compacted { oldest, .. } => watch_expired(self.asked.0, oldest.0),
-            Error::TooNew { asked, newest } => too_new(asked.0, newest.0),
-            other => from_registry(other, crate::status::about(&self.lens.info, "")),
+            Error::Compacted { oldest, .. } => watch_expired(self.last_revision.0, oldest.0),
+            Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
+            other => from_registry(other, crate::status::about(&self.projection.info, "")),
         }
     }
 
-    async fn events(&mut self, steps: Vec<Step>) -> Vec<WatchEvent> {
-        let mut events = Vec::with_capacity(steps.len());
-        let bytes: usize = steps.iter().map(Step::bytes).sum();
-        if let Some(share) = self.share.as_ref().filter(|_| bytes > UNPAID_BYTES_MAX) {
-            share.cover_later(OBJECT_FACTOR * bytes).await;
+    async fn build_events(&mut self, items: Vec<WatchItem>) -> Vec<WatchEvent> {
+        let mut events = Vec::with_capacity(items.len());
+        let bytes: usize = items.iter().map(WatchItem::bytes).sum();
+        if let Some(reservation) =
+            self.reservation.as_ref().filter(|_| bytes > UNRESERVED_BYTES_MAX)
+        {
+            reservation.reserve_with_retry(OBJECT_FACTOR * bytes).await;
         }
-        for step in steps {
-            match step {
-                Step::Change(change) => {
-                    self.asked = self.asked.max(change.entry.revision);
-                    match self.lens.event(&change).await {
+        for item in items {
+            match item {
+                WatchItem::Change(change) => {
+                    self.last_revision = self.last_revision.max(change.entry.revision);
+                    match self.projection.event(&change).await {
                         Ok(event) => events.extend(event),
                         Err(status) => {
-                            self.source = Source::Failed(None);
+                            self.source = WatchSource::Finished(None);
                             events.push(WatchEvent::Error(status));
                             return events;
                         }
                     }
                 }
-                Step::Synced(revision) => {
-                    self.asked = self.asked.max(revision);
-                    if std::mem::take(&mut self.initial) && self.bookmarks {
+                WatchItem::Synced(revision) => {
+                    self.last_revision = self.last_revision.max(revision);
+                    if std::mem::take(&mut self.is_sending_initial) && self.bookmarks {
                         events.push(WatchEvent::Bookmark { revision, initial_events_end: true });
                     }
                 }

@@ -12,11 +12,11 @@ use fp_schema::ResourceInfo;
 use parking_lot::Mutex;
 use prometheus::{HistogramVec, IntCounterVec, register_histogram_vec, register_int_counter_vec};
 
-use crate::request::{Media, Request, first};
+use crate::request::{Media, Request, query_param};
 
-/// How many versions of custom resources get series of their own, and how many of kcp's. Any others
-/// are counted as [`OTHER`].
-const NAMED_MAX: usize = 24;
+/// The number of custom resource versions that get their own series. The limit applies separately
+/// to kcp's resources and to tenants' resources. The rest are counted as [`OTHER`].
+const TRACKED_MAX: usize = 24;
 const OTHER: &str = "other";
 const SUBRESOURCES: [&str; 6] = ["", "status", "scale", "finalize", "token", "approval"];
 const PATHS: [&str; 10] = [
@@ -53,18 +53,18 @@ static DURATION: LazyLock<HistogramVec> = LazyLock::new(|| {
     register_histogram_vec!(name, help, &LABELS[..8], BUCKETS_SECS.into()).expect("a valid metric")
 });
 
-type Named = Mutex<Vec<(Gr, Arc<str>)>>;
-static NAMED_OF_KCP: Named = Mutex::new(Vec::new());
-static NAMED_OF_TENANTS: Named = Mutex::new(Vec::new());
+type TrackedResources = Mutex<Vec<(Gr, Arc<str>)>>;
+static TRACKED_KCP_RESOURCES: TrackedResources = Mutex::new(Vec::new());
+static TRACKED_TENANT_RESOURCES: TrackedResources = Mutex::new(Vec::new());
 
-pub fn count(
-    asked: &Attributes<'_>,
+pub fn record(
+    attributes: &Attributes<'_>,
     request: &Request,
     resource: Option<&ResourceInfo>,
     code: u16,
     duration: Duration,
 ) {
-    let verb = match asked.verb {
+    let verb = match attributes.verb {
         "get" | "head" => "GET",
         "list" => "LIST",
         "watch" => "WATCH",
@@ -75,25 +75,25 @@ pub fn count(
         "delete" | "deletecollection" => "DELETE",
         _ => OTHER,
     };
-    let scope = match asked {
-        _ if asked.path.is_some() => "",
-        _ if !asked.name.is_empty() || asked.verb == "create" => "resource",
-        _ if !asked.namespace.is_empty() => "namespace",
+    let scope = match attributes {
+        _ if attributes.path.is_some() => "",
+        _ if !attributes.name.is_empty() || attributes.verb == "create" => "resource",
+        _ if !attributes.namespace.is_empty() => "namespace",
         _ => "cluster",
     };
-    // A client can combine any verb and subresource in a request that fails.
+    // A rejected request can have any combination of verb and subresource, so it gets fewer labels.
     let is_served = code < 400 || matches!(code, 409 | 422 | 500..);
     let is_dry_run = is_served
         && !matches!(verb, "GET" | "LIST" | "WATCH")
-        && first(&request.query, "dryRun").is_some();
-    let [group, version, resource, subresource] = match asked.path {
+        && query_param(&request.query, "dryRun").is_some();
+    let [group, version, resource, subresource] = match attributes.path {
         Some(path) => {
             ["", "", "", PATHS.into_iter().find(|p| path.starts_with(p)).unwrap_or(OTHER)]
         }
-        None if has_series(asked, resource) => {
+        None if has_series(attributes, resource) => {
             let subresource =
-                SUBRESOURCES.into_iter().find(|s| is_served && *s == asked.subresource);
-            [asked.group, asked.version, asked.resource, subresource.unwrap_or("")]
+                SUBRESOURCES.into_iter().find(|s| is_served && *s == attributes.subresource);
+            [attributes.group, attributes.version, attributes.resource, subresource.unwrap_or("")]
         }
         None => [OTHER, OTHER, OTHER, ""],
     };
@@ -115,25 +115,27 @@ pub fn count(
     }
 }
 
-/// `resolved` is `None` if the request was rejected before its resource was looked up.
-fn has_series(asked: &Attributes<'_>, resolved: Option<&ResourceInfo>) -> bool {
-    if matches!(&*asked.user.name, "" | fp_auth::ANONYMOUS) {
+/// Returns whether the resource has its own series, assigning one if the limit allows. `resolved`
+/// is `None` if the request was rejected before its resource was looked up.
+fn has_series(attributes: &Attributes<'_>, resolved: Option<&ResourceInfo>) -> bool {
+    if matches!(&*attributes.user.name, "" | fp_auth::ANONYMOUS) {
         return false;
     }
-    let is_asked = |gr: &Gr| *gr.resource == *asked.resource && *gr.group == *asked.group;
+    let is_requested =
+        |gr: &Gr| *gr.resource == *attributes.resource && *gr.group == *attributes.group;
     let builtin =
-        || fp_builtin::resources().iter().map(|info| &**info).find(|info| is_asked(&info.gr));
-    let info = resolved.or_else(builtin).filter(|info| info.version(asked.version).is_some());
+        || fp_builtin::resources().iter().map(|info| &**info).find(|info| is_requested(&info.gr));
+    let info = resolved.or_else(builtin).filter(|info| info.version(attributes.version).is_some());
     if info.is_some_and(ResourceInfo::is_builtin) {
         return true;
     }
-    let is_kcp = asked.group.strip_suffix(DOMAIN).is_some_and(|rest| rest.ends_with('.'));
-    let named = if is_kcp { &NAMED_OF_KCP } else { &NAMED_OF_TENANTS };
-    let mut named = named.lock();
-    if named.iter().any(|(gr, version)| is_asked(gr) && **version == *asked.version) {
+    let is_kcp = attributes.group.strip_suffix(DOMAIN).is_some_and(|rest| rest.ends_with('.'));
+    let tracked = if is_kcp { &TRACKED_KCP_RESOURCES } else { &TRACKED_TENANT_RESOURCES };
+    let mut tracked = tracked.lock();
+    if tracked.iter().any(|(gr, version)| is_requested(gr) && **version == *attributes.version) {
         return true;
     }
-    let new = info.filter(|_| named.len() < NAMED_MAX);
-    named.extend(new.map(|info| (info.gr.clone(), asked.version.into())));
+    let new = info.filter(|_| tracked.len() < TRACKED_MAX);
+    tracked.extend(new.map(|info| (info.gr.clone(), attributes.version.into())));
     new.is_some()
 }

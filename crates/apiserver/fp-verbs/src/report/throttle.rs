@@ -13,15 +13,15 @@ const WINDOW: Duration = Duration::from_secs(10);
 const N_WINDOWS: usize = 256;
 
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-/// When each window began, and how many lines were asked for in it.
+/// The start time of each window and the number of lines submitted during it.
 static WINDOWS: [Mutex<(Option<Instant>, u64)>; N_WINDOWS] =
     [const { Mutex::new((None, 0)) }; N_WINDOWS];
 
 /// If a line may be logged, returns how many were skipped before it.
 pub fn admit(key: impl Hash) -> Option<u64> {
-    let (began, n_lines) = &mut *WINDOWS[HASHER.hash_one(key) as usize % N_WINDOWS].lock();
-    if began.is_none_or(|at| at.elapsed() >= WINDOW) {
-        *began = Some(Instant::now());
+    let (started, n_lines) = &mut *WINDOWS[HASHER.hash_one(key) as usize % N_WINDOWS].lock();
+    if started.is_none_or(|at| at.elapsed() >= WINDOW) {
+        *started = Some(Instant::now());
         return Some(std::mem::replace(n_lines, 1).saturating_sub(LINES_MAX));
     }
     *n_lines += 1;

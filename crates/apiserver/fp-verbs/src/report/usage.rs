@@ -1,7 +1,7 @@
-//! How much of the server's time each workspace takes.
+//! Tracks how much server time each workspace uses.
 //!
 //! This is not a metric, because there would be a series for every workspace. Only workspaces that
-//! were active since the last report have an entry.
+//! have been active since the last report have an entry.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -50,11 +50,11 @@ impl Usage {
 }
 
 impl Meter {
-    /// Adds the time since `began`, and returns it.
-    pub fn add_since(&self, began: Instant) -> Duration {
-        let took = began.elapsed();
-        self.0.fetch_add(took.as_nanos() as u64, Relaxed);
-        took
+    /// Adds the time since `started` and returns it.
+    pub fn add_since(&self, started: Instant) -> Duration {
+        let elapsed = started.elapsed();
+        self.0.fetch_add(elapsed.as_nanos() as u64, Relaxed);
+        elapsed
     }
 
     pub fn total(&self) -> Duration {

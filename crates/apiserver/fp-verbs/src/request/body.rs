@@ -1,5 +1,5 @@
-//! From a body to an object of the requested version: media type, kind, unknown and duplicate
-//! fields, pruning and defaults.
+//! Decodes a request body into an object. This checks the media type and kind, handles unknown and
+//! duplicate fields, and applies pruning and defaults.
 //!
 //! Sources: apiserver's `endpoints/handlers/{create,rest}.go`, apiextensions'
 //! `apiserver/customresource_handler.go`.
@@ -15,38 +15,38 @@ use super::Media;
 use super::options::FieldValidation;
 use crate::write::crd;
 
-/// How much of a body an error repeats, in bytes (`summarizeData`).
+/// The number of body bytes quoted in an error (`summarizeData`).
 const SUMMARY_BYTES: usize = 30;
 
-/// Media types that a create or update takes, as Kubernetes lists them.
+/// The media types accepted by create and update, as Kubernetes lists them.
 const BUILTIN_MEDIA: &str =
     "application/json, application/yaml, application/vnd.kubernetes.protobuf";
 const CUSTOM_MEDIA: &str = "application/json, application/yaml";
 
-/// A body as an object, before its kind has been looked at.
-struct Raw {
+/// A parsed body whose kind has not been checked yet.
+struct ParsedBody {
     object: Object,
-    /// Duplicate fields, as strict decoding names them.
-    strict: Vec<String>,
+    /// The strict decoding errors for duplicate fields.
+    strict_errors: Vec<String>,
 }
 
-/// What a body must be.
+/// The resource and version that a body must match.
 #[derive(Clone, Copy)]
-pub struct Expected<'a> {
+pub struct ExpectedType<'a> {
     pub info: &'a ResourceInfo,
     pub version: &'a VersionInfo,
 }
 
-impl Expected<'_> {
+impl ExpectedType<'_> {
     fn api_version(&self) -> String {
         self.info.api_version(&self.version.name)
     }
 }
 
-/// Decodes the body of a create or update. What `fields` lets pass with a warning is added to
-/// `warnings`.
+/// Decodes the body of a create or update. If `fields` is `Warn`, unknown and duplicate fields are
+/// added to `warnings`.
 pub fn decode(
-    expected: Expected<'_>,
+    expected: ExpectedType<'_>,
     media: Option<Media>,
     body: &Bytes,
     fields: FieldValidation,
@@ -57,32 +57,32 @@ pub fn decode(
     if is_crd {
         crd::check_body(body)?;
     }
-    let raw = read(expected.info, media, body)?;
-    let Raw { mut object, mut strict } = raw;
+    let parsed = read(expected.info, media, body)?;
+    let ParsedBody { mut object, strict_errors: mut strict } = parsed;
     if is_crd {
         crd::check_size(&object)?;
     }
     check_kind(expected, &mut object, body)?;
-    let named = object.kind().to_owned();
+    let body_kind = object.kind().to_owned();
     let report = fields != FieldValidation::Ignore;
     let version = &expected.version.name;
-    let cannot = |why: &dyn std::fmt::Display| {
+    let decode_error = |why: &dyn std::fmt::Display| {
         Status::bad_request(format!(
-            "{named} in version {version:?} cannot be handled as a {kind}: {why}"
+            "{body_kind} in version {version:?} cannot be handled as a {kind}: {why}"
         ))
     };
-    strict.extend(settle(expected, &mut object, report).map_err(|e| cannot(&e))?);
+    strict.extend(normalize(expected, &mut object, report).map_err(|e| decode_error(&e))?);
     match fields {
         FieldValidation::Ignore => {}
         FieldValidation::Warn => warnings.append(&mut strict),
         FieldValidation::Strict if strict.is_empty() => {}
-        FieldValidation::Strict => return Err(cannot(&text::strict_message(&strict))),
+        FieldValidation::Strict => return Err(decode_error(&text::strict_message(&strict))),
     }
     Ok(object)
 }
 
-fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<Raw, Status> {
-    let unknown = |why: &dyn std::fmt::Display| {
+fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<ParsedBody, Status> {
+    let unrecognized = |why: &dyn std::fmt::Display| {
         let kind = &info.kind;
         Status::bad_request(format!(
             "the object provided is unrecognized (must be of type {kind}): {why} ({})",
@@ -92,17 +92,17 @@ fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<Raw, 
     match media {
         None | Some(Media::Json) => {
             let decoded = text::decode(body).map_err(|e| {
-                unknown(&format_args!("couldn't get version/kind; json parse error: {e}"))
+                unrecognized(&format_args!("couldn't get version/kind; json parse error: {e}"))
             })?;
-            Ok(Raw { object: decoded.object, strict: decoded.strict })
+            Ok(ParsedBody { object: decoded.object, strict_errors: decoded.strict_errors })
         }
         Some(Media::Yaml) => {
-            let decoded = yaml::decode(body).map_err(|e| unknown(&e))?;
-            Ok(Raw { object: decoded.object, strict: decoded.strict })
+            let decoded = yaml::decode(body).map_err(|e| unrecognized(&e))?;
+            Ok(ParsedBody { object: decoded.object, strict_errors: decoded.strict_errors })
         }
-        Some(Media::Protobuf) if info.proto.is_some() => Ok(Raw {
-            object: read_protobuf(info, body).map_err(|e| unknown(&e))?,
-            strict: Vec::new(),
+        Some(Media::Protobuf) if info.proto.is_some() => Ok(ParsedBody {
+            object: read_protobuf(info, body).map_err(|e| unrecognized(&e))?,
+            strict_errors: Vec::new(),
         }),
         Some(_) => {
             let accepted = if info.proto.is_some() { BUILTIN_MEDIA } else { CUSTOM_MEDIA };
@@ -114,7 +114,7 @@ fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<Raw, 
 }
 
 pub fn read_protobuf(info: &ResourceInfo, body: &Bytes) -> Result<Object, proto::Error> {
-    let message = info.proto.expect("the caller has checked it");
+    let message = info.proto.expect("the caller checks for protobuf support");
     let envelope = proto::unwrap(body)?;
     let mut object = proto::decode_body(message, envelope.raw)?;
     object.insert("kind".into(), envelope.kind.into());
@@ -122,8 +122,9 @@ pub fn read_protobuf(info: &ResourceInfo, body: &Bytes) -> Result<Object, proto:
     Ok(object)
 }
 
-/// A built-in's kind and apiVersion may be left out; a custom resource's kind may not.
-fn check_kind(expected: Expected<'_>, object: &mut Object, body: &Bytes) -> Result<(), Status> {
+/// Checks the kind and apiVersion. They are optional for built-in resources and required for custom
+/// resources.
+fn check_kind(expected: ExpectedType<'_>, object: &mut Object, body: &Bytes) -> Result<(), Status> {
     let kind = &expected.info.kind;
     let builtin = expected.info.strategy.is_some();
     for field in ["kind", "apiVersion"] {
@@ -160,8 +161,8 @@ fn check_kind(expected: Expected<'_>, object: &mut Object, body: &Bytes) -> Resu
     Ok(())
 }
 
-/// The body's version must be that of the URL.
-pub fn check_api_version(expected: Expected<'_>, object: &Object) -> Result<(), Status> {
+/// Checks that the body's API version matches the URL.
+pub fn check_api_version(expected: ExpectedType<'_>, object: &Object) -> Result<(), Status> {
     let (got, want) = (object.api_version(), expected.api_version());
     if got == want {
         return Ok(());
@@ -171,10 +172,12 @@ pub fn check_api_version(expected: Expected<'_>, object: &Object) -> Result<(), 
     )))
 }
 
-/// Gives an object its kind's form: types checked, unknown fields gone (and named, when `report`
-/// is set), defaults filled in. The error is Go's message about a wrong type.
-pub fn settle(
-    expected: Expected<'_>,
+/// Type-checks an object, prunes unknown fields and applies defaults.
+///
+/// Returns a message for each unknown field, which may be skipped unless `report` is set. A type
+/// mismatch results in Go's error message.
+pub fn normalize(
+    expected: ExpectedType<'_>,
     object: &mut Object,
     report: bool,
 ) -> Result<Vec<String>, String> {
@@ -183,11 +186,11 @@ pub fn settle(
     match (info.strategy, &expected.version.schema) {
         (Some(strategy), _) => {
             if let Some(message) = info.proto {
-                let resets = object.at(&["metadata", "managedFields"]) == Some(&json!([]));
+                let resets_managers = object.at(&["metadata", "managedFields"]) == Some(&json!([]));
                 *object =
                     proto::conform(message, object, &mut unknown).map_err(|e| e.to_string())?;
-                // An empty list is not the same as none: it asks to forget who manages what.
-                if resets {
+                // Preserve an empty list, which is a request to reset the managed fields.
+                if resets_managers {
                     object.set_meta("managedFields", json!([]));
                 }
             }
@@ -195,14 +198,14 @@ pub fn settle(
         }
         (None, Some(schema)) => {
             unknown = schema.decode(object, report, false).map_err(|e| e.to_string())?;
-            schema.default(object)?;
+            schema.apply_defaults(object)?;
         }
         (None, None) => {}
     }
     Ok(unknown.into_iter().map(|path| format!("unknown field {path:?}")).collect())
 }
 
-/// The start of a body, for an error message.
+/// Returns the start of a body for use in an error message.
 pub fn summary(body: &[u8]) -> String {
     let start = &body[..body.len().min(SUMMARY_BYTES)];
     let dots = if body.len() > SUMMARY_BYTES { " ..." } else { "" };
@@ -216,24 +219,24 @@ pub fn summary(body: &[u8]) -> String {
     }
 }
 
-/// A JSON or YAML body of a kind that is no resource's own.
+/// Parses a JSON or YAML body whose kind is not a resource, such as a Scale.
 pub fn read_plain(media: Option<Media>, body: &Bytes, kind: &str) -> Result<Object, Status> {
-    let unknown = |why: &dyn std::fmt::Display| {
+    let unrecognized = |why: &dyn std::fmt::Display| {
         let summary = summary(body);
         Status::bad_request(format!(
             "the object provided is unrecognized (must be of type {kind}): {why} ({summary})"
         ))
     };
     match media {
-        None | Some(Media::Json) => Ok(text::decode(body).map_err(|e| unknown(&e))?.object),
-        Some(Media::Yaml) => Ok(yaml::decode(body).map_err(|e| unknown(&e))?.object),
+        None | Some(Media::Json) => Ok(text::decode(body).map_err(|e| unrecognized(&e))?.object),
+        Some(Media::Yaml) => Ok(yaml::decode(body).map_err(|e| unrecognized(&e))?.object),
         Some(_) => Err(Status::unsupported_media_type(format!(
             "the body of the request was in an unknown format - accepted media types include: {CUSTOM_MEDIA}"
         ))),
     }
 }
 
-/// A protobuf `DeleteOptions`.
+/// Decodes protobuf `DeleteOptions`.
 pub fn delete_options(body: &Bytes) -> Result<Object, Status> {
     let bad = |e: proto::Error| Status::bad_request(e.to_string());
     let envelope = proto::unwrap(body).map_err(bad)?;

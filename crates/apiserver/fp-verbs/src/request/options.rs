@@ -1,24 +1,25 @@
-//! What a request's query (or a delete's body) asks for, checked with Kubernetes' rules and words.
+//! Parses and validates request options from the query or from a delete's body. The rules and error
+//! messages match Kubernetes.
 //!
 //! Sources: apimachinery's `runtime/conversion.go`, `apis/meta/v1/validation/validation.go`,
 //! `apis/meta/internalversion/validation/validation.go`.
 
 use fp_base::Revision;
-use fp_object::field::{Bad, ErrorType, FieldError};
+use fp_object::field::{BadValue, ErrorType, FieldError};
 use fp_object::names::field_manager_errors;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_registry::Freshness;
 
-use crate::request::{Query, first, flag};
+use crate::request::{Query, query_flag, query_param};
 use crate::status::IGNORE_READ_ERRORS;
 
-/// The group of Kubernetes' option kinds, as its 422 names them.
+/// The API group of the option kinds, as shown in 422 errors.
 const META_GROUP: &str = "meta.k8s.io";
 
-/// An integer parameter, with the message of Go's `strconv`.
-fn int(query: &Query, name: &str) -> Result<Option<i64>, Status> {
-    let Some(text) = first(query, name) else { return Ok(None) };
+/// Parses an integer parameter. Errors match Go's `strconv`.
+fn parse_int(query: &Query, name: &str) -> Result<Option<i64>, Status> {
+    let Some(text) = query_param(query, name) else { return Ok(None) };
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let well_formed = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
     text.parse().map(Some).map_err(|_| {
@@ -27,7 +28,7 @@ fn int(query: &Query, name: &str) -> Result<Option<i64>, Status> {
     })
 }
 
-/// What to do with fields that a body has and the kind does not, and with duplicates.
+/// Determines how unknown and duplicate fields are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FieldValidation {
     Ignore,
@@ -40,35 +41,35 @@ pub enum FieldValidation {
 pub struct WriteOptions {
     pub dry_run: bool,
     pub fields: FieldValidation,
-    /// An apply takes what others manage.
+    /// Lets an apply take ownership of fields from other managers.
     pub force: bool,
 }
 
-/// Which of Kubernetes' option kinds a write's query is read as.
+/// The type of write, which determines the options that are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteKind {
     Create,
     Update,
     Patch,
-    /// The patch that is applied.
+    /// A server-side apply patch.
     Apply,
 }
 
 impl WriteOptions {
     pub fn parse(query: &Query, kind: WriteKind) -> Result<Self, Status> {
         let mut errors = Vec::new();
-        let manager = first(query, "fieldManager").unwrap_or("");
+        let manager = query_param(query, "fieldManager").unwrap_or("");
         if kind == WriteKind::Apply && manager.is_empty() {
             errors.push(FieldError::required("fieldManager", "is required for apply patch"));
         }
-        if kind == WriteKind::Patch && first(query, "force").is_some() {
+        if kind == WriteKind::Patch && query_param(query, "force").is_some() {
             errors.push(FieldError::forbidden("force", "may not be specified for non-apply patch"));
         }
         errors.extend(field_manager_errors(manager, "fieldManager"));
         let dry_run: Vec<&str> =
             query.iter().filter(|(k, _)| k == "dryRun").map(|(_, v)| v.as_str()).collect();
         check_dry_run(&dry_run, &mut errors);
-        let fields = match first(query, "fieldValidation").unwrap_or("") {
+        let fields = match query_param(query, "fieldValidation").unwrap_or("") {
             "" | "Warn" => FieldValidation::Warn,
             "Ignore" => FieldValidation::Ignore,
             "Strict" => FieldValidation::Strict,
@@ -86,13 +87,13 @@ impl WriteOptions {
             WriteKind::Update => "UpdateOptions",
             WriteKind::Patch | WriteKind::Apply => "PatchOptions",
         };
-        invalid(name, &errors)?;
-        let force = flag(query, "force").unwrap_or(false);
+        check_errors(name, &errors)?;
+        let force = query_flag(query, "force").unwrap_or(false);
         Ok(Self { dry_run: !dry_run.is_empty(), fields, force })
     }
 }
 
-fn invalid(kind: &str, errors: &[FieldError]) -> Result<(), Status> {
+fn check_errors(kind: &str, errors: &[FieldError]) -> Result<(), Status> {
     if errors.is_empty() { Ok(()) } else { Err(Status::invalid(META_GROUP, kind, "", errors)) }
 }
 
@@ -110,41 +111,41 @@ pub struct DeleteOptions {
     pub uid: Option<String>,
     pub resource_version: Option<String>,
     pub grace_secs: Option<i64>,
-    /// What is to become of dependents; `None`: what the object's finalizers say, or else
+    /// The propagation policy. If `None`, the object's finalizers decide, and the default is
     /// `Background`.
     pub propagation: Option<Propagation>,
-    /// Removes an object that cannot be read, whatever depends on it.
+    /// Deletes an unreadable object, regardless of anything that depends on it.
     pub ignore_read_errors: bool,
 }
 
-/// What becomes of the objects that a deleted object owns.
+/// Determines what happens to the dependents of a deleted object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Propagation {
-    /// They go after it.
+    /// Dependents are deleted after the owner.
     Background,
-    /// They go before it.
+    /// Dependents are deleted before the owner.
     Foreground,
-    /// They stay.
+    /// Dependents are not deleted.
     Orphan,
 }
 
 impl DeleteOptions {
-    /// From the query, when a delete has no body.
+    /// Parses the options of a delete without a body.
     pub fn from_query(query: &Query) -> Result<Self, Status> {
         let dry_run: Vec<&str> =
             query.iter().filter(|(k, _)| k == "dryRun").map(|(_, v)| v.as_str()).collect();
-        let grace_secs = int(query, "gracePeriodSeconds")?;
-        let mut options = Self::checked(
+        let grace_secs = parse_int(query, "gracePeriodSeconds")?;
+        let mut options = Self::validate_and_build(
             &dry_run,
-            flag(query, "orphanDependents"),
-            first(query, "propagationPolicy"),
+            query_flag(query, "orphanDependents"),
+            query_param(query, "propagationPolicy"),
         )?;
         options.grace_secs = grace_secs;
-        options.ignore_read_errors = flag(query, IGNORE_READ_ERRORS).unwrap_or(false);
-        options.alone()
+        options.ignore_read_errors = query_flag(query, IGNORE_READ_ERRORS).unwrap_or(false);
+        options.validate_ignore_read_errors()
     }
 
-    /// From a decoded `DeleteOptions` of any group.
+    /// Parses a decoded `DeleteOptions` object, ignoring its API group.
     pub fn from_object(object: &Object) -> Result<Self, Status> {
         match object.get("kind").and_then(Value::as_str) {
             None | Some("" | "DeleteOptions") => {}
@@ -154,47 +155,47 @@ impl DeleteOptions {
                 ));
             }
         }
-        let wrong =
+        let type_error =
             |field: &str| Status::bad_request(format!("DeleteOptions: {field} has the wrong type"));
-        let text = |at: Option<&Value>, field: &str| match at {
+        let text = |value: Option<&Value>, field: &str| match value {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(s)) => Ok(Some(s.clone())),
-            Some(_) => Err(wrong(field)),
+            Some(_) => Err(type_error(field)),
         };
         let dry_run: Vec<&str> = match object.get("dryRun") {
             None | Some(Value::Null) => Vec::new(),
             Some(Value::Array(items)) => items
                 .iter()
-                .map(|v| v.as_str().ok_or_else(|| wrong("dryRun")))
+                .map(|v| v.as_str().ok_or_else(|| type_error("dryRun")))
                 .collect::<Result<_, _>>()?,
-            Some(_) => return Err(wrong("dryRun")),
+            Some(_) => return Err(type_error("dryRun")),
         };
         let orphan = match object.get("orphanDependents") {
             None | Some(Value::Null) => None,
-            Some(v) => Some(v.as_bool().ok_or_else(|| wrong("orphanDependents"))?),
+            Some(v) => Some(v.as_bool().ok_or_else(|| type_error("orphanDependents"))?),
         };
         let policy = text(object.get("propagationPolicy"), "propagationPolicy")?;
-        let mut options = Self::checked(&dry_run, orphan, policy.as_deref())?;
+        let mut options = Self::validate_and_build(&dry_run, orphan, policy.as_deref())?;
         options.grace_secs = match object.get("gracePeriodSeconds") {
             None | Some(Value::Null) => None,
-            Some(v) => Some(v.as_i64().ok_or_else(|| wrong("gracePeriodSeconds"))?),
+            Some(v) => Some(v.as_i64().ok_or_else(|| type_error("gracePeriodSeconds"))?),
         };
         if let Some(preconditions) = object.get("preconditions").filter(|v| !v.is_null()) {
-            let map = preconditions.as_object().ok_or_else(|| wrong("preconditions"))?;
+            let map = preconditions.as_object().ok_or_else(|| type_error("preconditions"))?;
             options.uid = text(map.get("uid"), "preconditions.uid")?;
             options.resource_version =
                 text(map.get("resourceVersion"), "preconditions.resourceVersion")?;
         }
         options.ignore_read_errors = match object.get(IGNORE_READ_ERRORS) {
             None | Some(Value::Null) => false,
-            Some(v) => v.as_bool().ok_or_else(|| wrong(IGNORE_READ_ERRORS))?,
+            Some(v) => v.as_bool().ok_or_else(|| type_error(IGNORE_READ_ERRORS))?,
         };
-        options.alone()
+        options.validate_ignore_read_errors()
     }
 
-    /// Nothing else can be asked of an object that cannot be read
-    /// (`ValidateIgnoreStoreReadError` of apimachinery).
-    fn alone(self) -> Result<Self, Status> {
+    /// Rejects `ignore_read_errors` in combination with any other option (apimachinery's
+    /// `ValidateIgnoreStoreReadError`).
+    fn validate_ignore_read_errors(self) -> Result<Self, Status> {
         let others = [
             (self.dry_run, "dryRun"),
             (self.propagation.is_some(), "propagationPolicy"),
@@ -206,11 +207,11 @@ impl DeleteOptions {
             let why = format!("cannot be set together with .{field}");
             FieldError::invalid(IGNORE_READ_ERRORS, true, why)
         };
-        invalid("DeleteOptions", &given.map(error).collect::<Vec<_>>())?;
+        check_errors("DeleteOptions", &given.map(error).collect::<Vec<_>>())?;
         Ok(self)
     }
 
-    fn checked(
+    fn validate_and_build(
         dry_run: &[&str],
         orphan: Option<bool>,
         policy: Option<&str>,
@@ -227,7 +228,7 @@ impl DeleteOptions {
             errors.push(FieldError::not_supported("propagationPolicy", other, &supported));
         }
         check_dry_run(dry_run, &mut errors);
-        invalid("DeleteOptions", &errors)?;
+        check_errors("DeleteOptions", &errors)?;
         let propagation = match (orphan, policy) {
             (Some(true), _) | (None, Some("Orphan")) => Some(Propagation::Orphan),
             (None, Some("Foreground")) => Some(Propagation::Foreground),
@@ -238,8 +239,8 @@ impl DeleteOptions {
     }
 }
 
-/// A resourceVersion of a read: `None` for empty.
-pub fn revision(text: &str) -> Result<Option<Revision>, Status> {
+/// Parses the resourceVersion of a read. Returns `None` if it is empty.
+pub fn parse_revision(text: &str) -> Result<Option<Revision>, Status> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -251,7 +252,7 @@ pub fn revision(text: &str) -> Result<Option<Revision>, Status> {
             let error = FieldError {
                 kind: ErrorType::Invalid,
                 field: "resourceVersion".into(),
-                bad: Bad::Value(text.into()),
+                bad_value: BadValue::Value(text.into()),
                 detail: format!("strconv.ParseUint: parsing {text:?}: {why}"),
             };
             Err(Status::bad_request(format!("invalid resource version: {error}")))
@@ -259,68 +260,71 @@ pub fn revision(text: &str) -> Result<Option<Revision>, Status> {
     }
 }
 
-/// How fresh a get must be.
+/// Returns the freshness that a get requires.
 pub fn get_freshness(query: &Query) -> Result<Freshness, Status> {
-    Ok(match revision(first(query, "resourceVersion").unwrap_or(""))? {
+    Ok(match parse_revision(query_param(query, "resourceVersion").unwrap_or(""))? {
         None => Freshness::Newest,
         Some(Revision::ZERO) => Freshness::Any,
-        Some(at) => Freshness::AtLeast(at),
+        Some(value) => Freshness::AtLeast(value),
     })
 }
 
-/// The options of list, watch and deletecollection, before selectors.
+/// The options of list, watch and deletecollection. The selectors have not been parsed yet.
 #[derive(Clone, Debug)]
 pub struct ListOptions<'a> {
     pub labels: &'a str,
     pub fields: &'a str,
     pub limit: usize,
     pub continue_token: &'a str,
-    /// The `resourceVersion` that was asked for, `None` when empty.
+    /// The requested `resourceVersion`, or `None` if it is empty.
     pub revision: Option<Revision>,
     pub exact: bool,
     pub timeout_secs: Option<u64>,
     pub bookmarks: bool,
-    /// Watch: begin with everything that exists. Kubernetes' legacy rule: so does a watch without a
-    /// resourceVersion, or with `0`.
+    /// Whether a watch starts with the existing objects. By Kubernetes' legacy rule, this defaults
+    /// to true if the resourceVersion is empty or `0`.
     pub initial_events: Option<bool>,
 }
 
 impl<'a> ListOptions<'a> {
     pub fn parse(query: &'a Query, watch: bool) -> Result<Self, Status> {
-        let text = first(query, "resourceVersion").unwrap_or("");
-        let matching = first(query, "resourceVersionMatch").unwrap_or("");
-        let continue_token = first(query, "continue").unwrap_or("");
-        let limit = int(query, "limit")?.unwrap_or(0);
-        let timeout = int(query, "timeoutSeconds")?;
-        let mut initial_events = flag(query, "sendInitialEvents");
+        let text = query_param(query, "resourceVersion").unwrap_or("");
+        let matching = query_param(query, "resourceVersionMatch").unwrap_or("");
+        let continue_token = query_param(query, "continue").unwrap_or("");
+        let limit = parse_int(query, "limit")?.unwrap_or(0);
+        let timeout = parse_int(query, "timeoutSeconds")?;
+        let mut initial_events = query_flag(query, "sendInitialEvents");
         if watch && initial_events.is_none() && matching.is_empty() && matches!(text, "" | "0") {
             initial_events = Some(true);
         } else if watch {
-            invalid("ListOptions", &watch_errors(matching, initial_events, continue_token))?;
+            check_errors("ListOptions", &watch_errors(matching, initial_events, continue_token))?;
         } else {
-            invalid("ListOptions", &list_errors(text, matching, initial_events, continue_token))?;
+            check_errors(
+                "ListOptions",
+                &list_errors(text, matching, initial_events, continue_token),
+            )?;
         }
         Ok(Self {
-            labels: first(query, "labelSelector").unwrap_or(""),
-            fields: first(query, "fieldSelector").unwrap_or(""),
+            labels: query_param(query, "labelSelector").unwrap_or(""),
+            fields: query_param(query, "fieldSelector").unwrap_or(""),
             limit: usize::try_from(limit).unwrap_or(0),
             continue_token,
-            revision: revision(text)?,
+            revision: parse_revision(text)?,
             exact: matching == "Exact",
             timeout_secs: timeout.and_then(|t| u64::try_from(t).ok()).filter(|t| *t > 0),
-            bookmarks: flag(query, "allowWatchBookmarks").unwrap_or(false),
+            bookmarks: query_flag(query, "allowWatchBookmarks").unwrap_or(false),
             initial_events,
         })
     }
 
-    /// How fresh a list without a continue token must be. Kubernetes reads a plain
-    /// `resourceVersion` with a limit as exact, so that pages fit together.
+    /// Returns the freshness for a list without a continue token. Kubernetes treats a
+    /// `resourceVersion` with a limit as exact, so that the pages are consistent.
     pub fn freshness(&self) -> Freshness {
         match self.revision {
             None => Freshness::Newest,
             Some(Revision::ZERO) => Freshness::Any,
-            Some(at) if self.exact || (self.limit > 0) => Freshness::Exact(at),
-            Some(at) => Freshness::AtLeast(at),
+            Some(value) if self.exact || (self.limit > 0) => Freshness::Exact(value),
+            Some(value) => Freshness::AtLeast(value),
         }
     }
 }
@@ -407,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn lists() {
+    fn parses_list_options() {
         let queries = [
             "",
             "resourceVersion=0&limit=5",
@@ -443,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn watches() {
+    fn parses_watch_options() {
         let queries = [
             "",
             "resourceVersion=0",
@@ -465,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn writes() {
+    fn parses_write_options() {
         let parse =
             |q: &str| show(WriteOptions::parse(&fp_base::url::query_pairs(q), WriteKind::Create));
         let queries = [
@@ -485,9 +489,9 @@ mod tests {
     }
 
     #[test]
-    fn deletes() {
+    fn parses_delete_options() {
         let parse = |text: &str| {
-            let object: Object = serde_json::from_str(text).expect("a test's JSON");
+            let object: Object = serde_json::from_str(text).expect("valid JSON");
             show(DeleteOptions::from_object(&object))
         };
         let bodies = [

@@ -1,11 +1,12 @@
-//! Managed fields of a Scale: the object's, as far as they are about the number of replicas.
+//! Maps ownership of the replica count between the managed fields of an object and those of its
+//! Scale.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use fp_apply::scale::{API_VERSION, Paths};
-use fp_apply::updater::Kind;
-use fp_apply::{ConvertError, Element, FieldManager, Managed, managed};
+use fp_apply::scale::{API_VERSION, ReplicasPaths};
+use fp_apply::updater::Updater;
+use fp_apply::{ConvertError, Element, FieldManager, ManagedFields, managed};
 use fp_go::time;
 use fp_object::Object;
 use fp_object::status::Status;
@@ -13,11 +14,11 @@ use fp_schema::Scale;
 use fp_schema::merge::Schema;
 use serde_json::json;
 
-use crate::target::Target;
-use crate::write::fields::refused;
-use crate::write::replicas::keys;
+use crate::resolved_request::ResolvedRequest;
+use crate::write::fields::apply_error_status;
+use crate::write::replicas::split_path;
 
-/// `autoscaling/v1` Scale.
+/// The merge schema of an `autoscaling/v1` Scale.
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let number = json!({"type": "integer"});
     let status = json!({"replicas": number, "selector": {"type": "string"}});
@@ -29,46 +30,51 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     Schema::custom(&schema, &fp_builtin::merge::component)
 });
 
-fn of(object: &Object) -> Managed {
+fn decode_managers(object: &Object) -> ManagedFields {
     let entries = managed::entries(object).map_or(&[][..], Vec::as_slice);
-    Managed::decode(entries).unwrap_or_default()
+    ManagedFields::decode(entries).unwrap_or_default()
 }
 
-fn path(scale: &Scale) -> Vec<Element> {
-    keys(&scale.spec_replicas).into_iter().map(Element::field).collect()
+fn replicas_path(scale: &Scale) -> Vec<Element> {
+    split_path(&scale.spec_replicas).into_iter().map(Element::field).collect()
 }
 
-/// By apiVersion, where the replicas stand.
-fn replicas(target: &Target<'_>) -> BTreeMap<String, Option<Vec<Element>>> {
+/// Returns the path of the replica count for each apiVersion.
+fn replicas_paths(target: &ResolvedRequest<'_>) -> BTreeMap<String, Option<Vec<Element>>> {
     let versions = target.info.versions.iter();
-    versions.map(|v| (target.info.api_version(&v.name), v.scale.as_ref().map(path))).collect()
+    versions
+        .map(|v| (target.info.api_version(&v.name), v.scale.as_ref().map(replicas_path)))
+        .collect()
 }
 
-/// Shows in a Scale who manages the object's replicas.
-pub fn show(target: &Target<'_>, object: &Object, scale: &mut Object) {
-    let (replicas, api_version) = (replicas(target), target.info.api_version(&target.version.name));
-    let paths = Paths { api_version: &api_version, replicas: &replicas };
-    paths.to_scale(&of(object)).encode_into(scale);
+/// Copies the managers of the object's replica count to its Scale.
+pub fn copy_to_scale(target: &ResolvedRequest<'_>, object: &Object, scale: &mut Object) {
+    let (replicas, api_version) =
+        (replicas_paths(target), target.info.api_version(&target.version.name));
+    let paths = ReplicasPaths { api_version: &api_version, replicas: &replicas };
+    paths.to_scale(&decode_managers(object)).encode_into(scale);
 }
 
-/// Notes in the object what the write of its Scale has changed: `object` is the current one.
-pub fn keep(target: &Target<'_>, scale: &Object, object: &mut Object) {
-    let (replicas, api_version) = (replicas(target), target.info.api_version(&target.version.name));
-    let paths = Paths { api_version: &api_version, replicas: &replicas };
-    paths.to_parent(&of(object), of(scale)).encode_into(object);
+/// Copies the managers from an updated Scale back to the current object.
+pub fn copy_to_parent(target: &ResolvedRequest<'_>, scale: &Object, object: &mut Object) {
+    let (replicas, api_version) =
+        (replicas_paths(target), target.info.api_version(&target.version.name));
+    let paths = ReplicasPaths { api_version: &api_version, replicas: &replicas };
+    paths.to_parent(&decode_managers(object), decode_managers(scale)).encode_into(object);
 }
 
-/// Notes in a new Scale what the manager changes by it.
-pub fn note(old: &Object, new: &mut Object, manager: &str) {
-    with(|fields| fields.update(old, new, manager));
+/// Records the manager's changes in the managed fields of the new Scale.
+pub fn record_update(old: &Object, new: &mut Object, manager: &str) {
+    with_field_manager(|fields| fields.update(old, new, manager));
 }
 
-/// The Scale with a configuration applied.
+/// Merges an applied configuration into a Scale.
 pub fn apply(old: &Object, config: &Object, manager: &str, force: bool) -> Result<Object, Status> {
-    with(|fields| fields.apply(old, config, manager, force)).map_err(refused)
+    with_field_manager(|fields| fields.apply(old, config, manager, force))
+        .map_err(apply_error_status)
 }
 
-fn with<T>(f: impl FnOnce(FieldManager<'_>) -> T) -> T {
+fn with_field_manager<T>(f: impl FnOnce(FieldManager<'_>) -> T) -> T {
     let empty = || {
         let mut empty = Object::new();
         empty.insert("apiVersion".into(), API_VERSION.into());
@@ -76,7 +82,7 @@ fn with<T>(f: impl FnOnce(FieldManager<'_>) -> T) -> T {
         empty
     };
     f(FieldManager {
-        kind: Kind {
+        updater: Updater {
             api_version: API_VERSION,
             schema: &|version| (version == API_VERSION).then_some(&*SCHEMA),
             convert: &|_, to| Err(ConvertError(format!("there is no version {to} of Scale"))),

@@ -1,5 +1,5 @@
-//! Server-side apply: a patch that says what its manager wants, and makes the object when there is
-//! none (apiserver's `endpoints/handlers/patch.go`, applyPatcher).
+//! Server-side apply, which merges a field manager's desired state into an object and creates the
+//! object if needed (`applyPatcher` in apiserver's `endpoints/handlers/patch.go`).
 
 use async_trait::async_trait;
 use fp_object::meta::Meta;
@@ -7,53 +7,60 @@ use fp_object::status::{Reason, Status};
 use fp_object::{Object, json, yaml};
 
 use super::fields::{self, Author};
-use super::steps::Write;
-use super::update::{self, Change};
-use crate::request::body::{self, Expected};
+use super::steps::WriteContext;
+use super::update::{self, Updater};
+use crate::request::body::{self, ExpectedType};
 use crate::request::options::{FieldValidation, WriteKind, WriteOptions};
-use crate::request::{Request, first};
+use crate::request::{Request, query_param};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
-use crate::target::Target;
 
-/// What is applied.
-pub struct Config {
+/// An applied configuration and its options.
+pub struct ApplyConfig {
     pub object: Object,
     pub manager: String,
     pub force: bool,
-    /// Fields that are there twice.
-    strict: Vec<String>,
+    /// The strict decoding errors for duplicate fields.
+    duplicate_fields: Vec<String>,
     validation: FieldValidation,
 }
 
-impl Config {
-    /// Reads the body, YAML or JSON.
-    pub fn read(request: &Request, options: WriteOptions) -> Result<Self, Status> {
+impl ApplyConfig {
+    /// Parses a YAML or JSON request body.
+    pub fn parse(request: &Request, options: WriteOptions) -> Result<Self, Status> {
         let body = &request.body;
-        let (object, strict) = match json::decode(body) {
-            Ok(decoded) => (decoded.object, decoded.strict),
+        let (object, duplicate_fields) = match json::decode(body) {
+            Ok(decoded) => (decoded.object, decoded.strict_errors),
             Err(_) => {
                 let decoded = yaml::decode(body)
                     .map_err(|why| Status::bad_request(format!("error decoding YAML: {why}")))?;
-                (decoded.object, decoded.strict)
+                (decoded.object, decoded.strict_errors)
             }
         };
-        let manager = first(&request.query, "fieldManager").unwrap_or("").to_owned();
-        Ok(Self { object, manager, force: options.force, strict, validation: options.fields })
+        let manager = query_param(&request.query, "fieldManager").unwrap_or("").to_owned();
+        Ok(Self {
+            object,
+            manager,
+            force: options.force,
+            duplicate_fields,
+            validation: options.fields,
+        })
     }
 
-    /// What is said of fields that are there twice, once the rest has gone well.
-    pub fn report(&self, warnings: &mut Vec<String>) -> Result<(), Status> {
-        if self.strict.is_empty() {
+    /// Reports duplicate fields as `fieldValidation` requires. Call this after the merge has
+    /// succeeded.
+    pub fn report_duplicates(&self, warnings: &mut Vec<String>) -> Result<(), Status> {
+        if self.duplicate_fields.is_empty() {
             return Ok(());
         }
         match self.validation {
             FieldValidation::Ignore => Ok(()),
             FieldValidation::Warn => {
-                warnings.push(self.strict.join(", "));
+                warnings.push(self.duplicate_fields.join(", "));
                 Ok(())
             }
             FieldValidation::Strict => {
-                let why = self.strict.join(", ");
+                let why = self.duplicate_fields.join(", ");
                 Err(Status::bad_request(format!("error strict decoding YAML: {why}")))
             }
         }
@@ -61,24 +68,25 @@ impl Config {
 }
 
 pub async fn apply(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Apply)?;
-    let config = Config::read(request, options)?;
-    let mut write = Write::new(target, options.dry_run, warnings).by(Author::Applied);
-    let done = update::run(&mut write, &mut Apply { target, config }).await?;
-    update::answer(&write, done).await
+    let config = ApplyConfig::parse(request, options)?;
+    let mut write =
+        WriteContext::new(target, options.dry_run, warnings).with_author(Author::Applied);
+    let outcome = update::run(&mut write, &mut Apply { target, config }).await?;
+    update::build_response(&write, outcome).await
 }
 
 struct Apply<'a> {
-    target: Target<'a>,
-    config: Config,
+    target: ResolvedRequest<'a>,
+    config: ApplyConfig,
 }
 
 #[async_trait]
-impl Change for Apply<'_> {
+impl Updater for Apply<'_> {
     async fn apply(
         &mut self,
         current: Option<&Object>,
@@ -87,13 +95,14 @@ impl Change for Apply<'_> {
         let Self { target, config } = self;
         let mut object =
             fields::apply(*target, current, &config.object, &config.manager, config.force).await?;
-        config.report(warnings)?;
+        config.report_duplicates(warnings)?;
         if let Some(schema) = &target.version.schema {
-            schema.fill(&mut object).map_err(Status::bad_request)?;
+            schema.apply_defaults_keeping_nulls(&mut object).map_err(Status::bad_request)?;
         } else {
-            // What fits the kind's merge types and is no object of it is one of Go's conversions.
-            let expected = Expected { info: target.info, version: target.version };
-            body::settle(expected, &mut object, false)
+            // In Go, a value that matches the merge schema but not the kind's type fails during
+            // conversion, which results in a 500.
+            let expected = ExpectedType { info: target.info, version: target.version };
+            body::normalize(expected, &mut object, false)
                 .map_err(|why| Status::new(500, Reason::Unknown, why))?;
         }
         if current.is_some() {

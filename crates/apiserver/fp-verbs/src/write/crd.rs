@@ -1,4 +1,4 @@
-//! What CustomResourceDefinitions ask of the write path beyond their strategy.
+//! Special handling for writes of CustomResourceDefinitions, beyond their strategy.
 //!
 //! Source: apiextensions' `registry/customresourcedefinition/{etcd,strategy}.go`.
 
@@ -10,7 +10,7 @@ use fp_object::{Object, Value};
 use fp_schema::{ResourceInfo, crd};
 use serde_json::json;
 
-use crate::target::Target;
+use crate::resolved_request::ResolvedRequest;
 
 const CLEANUP_FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";
 
@@ -18,11 +18,12 @@ pub fn is_crd(info: &ResourceInfo) -> bool {
     &*info.gr.group == "apiextensions.k8s.io" && &*info.gr.resource == "customresourcedefinitions"
 }
 
-/// How many objects a definition's body may hold: more than any of its versions may have schemas.
+/// The maximum number of JSON objects in a CRD body. This is higher than the limit on schemas per
+/// version.
 const OBJECTS_MAX: usize = 60_000;
 
-/// Refuses a body of JSON or flow YAML that holds too many schemas, by counting its braces: a tree
-/// of them would cost fifty times the body's memory.
+/// Rejects a JSON or flow-style YAML body that contains too many schemas. It counts braces instead
+/// of parsing, because the parsed tree would take fifty times as much memory as the body.
 pub fn check_body(body: &[u8]) -> Result<(), Status> {
     if body.iter().filter(|b| **b == b'{').count() <= OBJECTS_MAX {
         return Ok(());
@@ -31,30 +32,32 @@ pub fn check_body(body: &[u8]) -> Result<(), Status> {
     Err(too_large("", FieldError::invalid("spec.versions", "", why)))
 }
 
-/// Refuses schemas that are too large or too deep before anything walks them.
+/// Rejects schemas that are too large or too deep, before any code traverses them.
 pub fn check_size(crd: &Object) -> Result<(), Status> {
-    crd::oversized(crd).map_or(Ok(()), |error| Err(too_large(crd.name(), error)))
+    crd::size_limit_error(crd).map_or(Ok(()), |error| Err(too_large(crd.name(), error)))
 }
 
 fn too_large(name: &str, error: FieldError) -> Status {
     Status::invalid("apiextensions.k8s.io", "CustomResourceDefinition", name, &[error])
 }
 
-/// What the strategy says of a definition. Of other objects, which take no time, it is asked later.
+/// The result of validating a CRD. `errors` is `None` for other resources, which are cheap to
+/// validate and are validated inline later.
 #[derive(Default)]
-pub struct Judged {
+pub struct CrdValidation {
     pub errors: Option<Vec<FieldError>>,
     pub warnings: Vec<String>,
 }
 
-/// Validates a definition, on the pool because that takes long. `object` is lent to the pool.
-pub async fn judge(
-    target: Target<'_>,
+/// Validates a CRD on the thread pool, because that can be slow. `object` is moved to the pool and
+/// put back afterwards.
+pub async fn validate_on_pool(
+    target: ResolvedRequest<'_>,
     object: &mut Object,
     old: Option<&Object>,
-) -> Result<Judged, Status> {
+) -> Result<CrdValidation, Status> {
     let Some(strategy) = target.info.strategy.filter(|_| is_crd(target.info)) else {
-        return Ok(Judged::default());
+        return Ok(CrdValidation::default());
     };
     let (new, old, sub) = (std::mem::take(object), old.cloned(), target.sub);
     let work = move || {
@@ -64,14 +67,15 @@ pub async fn judge(
         };
         let warnings =
             if errors.is_empty() { crd::warnings(&new, old.as_ref()) } else { Vec::new() };
-        (new, Judged { errors: Some(errors), warnings })
+        (new, CrdValidation { errors: Some(errors), warnings })
     };
-    let (new, judged) = target.surface.pool.run(target.scope, work).await?;
+    let (new, validation) = target.surface.pool.run(target.scope, work).await?;
     *object = new;
-    Ok(judged)
+    Ok(validation)
 }
 
-/// The first delete of a definition marks it: it waits until its objects are gone.
+/// Marks a CRD as terminating and adds the finalizer that keeps it until its objects have been
+/// deleted.
 pub fn mark_deleted(crd: &mut Object) {
     let now = time::now();
     crd.set_meta("deletionTimestamp", now.as_str());

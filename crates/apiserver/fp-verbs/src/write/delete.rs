@@ -1,4 +1,4 @@
-//! delete and deletecollection.
+//! The delete and deletecollection verbs.
 //!
 //! Sources: apiserver's `registry/generic/registry/store.go` (Delete), Kubernetes'
 //! `registry/core/namespace/storage`.
@@ -18,83 +18,85 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use super::namespace::{has_spec_finalizers, is_namespace};
-use super::rounds::{Round, Rounds};
-use super::steps::{Stored, Write};
+use super::retry::{Attempt, RetryLoop};
+use super::steps::{ResultObject, WriteContext};
 use super::{crd, metadata};
 use crate::limits::memory::OBJECT_FACTOR;
-use crate::read::lens::Lens;
-use crate::read::list::{self, List, Source};
+use crate::read::list::{self, ItemSource, List};
+use crate::read::projection::Projection;
 use crate::read::select::Selection;
 use crate::request::options::{DeleteOptions, ListOptions, Propagation};
 use crate::request::{Media, Request, body};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
 use crate::status::{IGNORE_READ_ERRORS, from_registry};
-use crate::target::Target;
-use crate::view::{Content, View};
+use crate::view::{ObjectBody, ObjectView};
 
-/// How many deletes of a collection run at the same time: they share commits of the store.
-const DELETES_AT_ONCE: usize = 64;
-/// How much JSON the objects of these deletes may have.
-const BYTES_AT_ONCE: usize = 4 << 20;
-/// Finalizers of the garbage collector, of which a delete that says what it wants leaves one at
-/// most.
+/// The maximum number of concurrent deletes in a deletecollection. Concurrent deletes share store
+/// commits.
+const CONCURRENT_DELETES_MAX: usize = 64;
+/// The maximum combined JSON size of the objects that are deleted concurrently.
+const CONCURRENT_BYTES_MAX: usize = 4 << 20;
+/// The garbage collector's finalizers. A delete with a propagation policy leaves at most one of
+/// them.
 const COLLECTOR_FINALIZERS: [&str; 2] = ["orphan", "foregroundDeletion"];
 
-/// Resources whose delete answers with the object (`ReturnDeletedObject`).
+/// The resources for which a delete returns the object instead of a Status (`ReturnDeletedObject`).
 const RETURNS_OBJECT: [&str; 3] = ["namespaces", "resourcequotas", "serviceaccounts"];
 
-/// What is left of a deleted object.
-pub enum Gone {
-    /// Removed; its last state.
+/// The result of a successful delete.
+pub enum DeleteOutcome {
+    /// The object was removed. Holds its last state.
     Removed(Arc<Entry>),
-    /// Still there, waiting for its finalizers.
-    Waits(Stored),
+    /// The object still exists and is waiting for its finalizers.
+    Terminating(ResultObject),
 }
 
-impl Gone {
-    /// The object that is still there.
-    pub fn left(self) -> Option<Object> {
+impl DeleteOutcome {
+    /// Returns the object if it still exists.
+    pub fn into_remaining(self) -> Option<Object> {
         match self {
             Self::Removed(_) => None,
-            Self::Waits(Stored::Entry(entry)) => Some(entry.object()),
-            Self::Waits(Stored::Object(object)) => Some(object),
+            Self::Terminating(ResultObject::Entry(entry)) => Some(entry.object()),
+            Self::Terminating(ResultObject::Object(object)) => Some(object),
         }
     }
 }
 
 pub async fn delete(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
-    let options = options(request)?;
+    let options = parse_options(request)?;
     if options.ignore_read_errors {
         return delete_unreadable(target).await;
     }
-    let mut write = Write::new(target, options.dry_run, warnings);
+    let mut write = WriteContext::new(target, options.dry_run, warnings);
     match run(&mut write, &options).await? {
-        Gone::Waits(Stored::Entry(entry)) => {
-            match write.view(Stored::Entry(entry.clone())).await {
+        DeleteOutcome::Terminating(ResultObject::Entry(entry)) => {
+            match write.view(ResultObject::Entry(entry.clone())).await {
                 Ok(view) => Ok(Response::Object { code: 200, view }),
-                // The delete counts, even if a webhook does not convert the object for the answer.
-                Err(_) => Ok(deleted(target.info, &entry)),
+                // The delete has succeeded, even if the webhook cannot convert the object for the
+                // response.
+                Err(_) => Ok(deleted_response(target.info, &entry)),
             }
         }
-        Gone::Waits(stored) => {
+        DeleteOutcome::Terminating(stored) => {
             let view = write.view(stored).await?;
             Ok(Response::Object { code: 200, view })
         }
-        Gone::Removed(entry) if returns_object(target.info) => {
+        DeleteOutcome::Removed(entry) if returns_object(target.info) => {
             let view = target.view(entry).await?;
             Ok(Response::Object { code: 200, view })
         }
-        Gone::Removed(entry) => Ok(deleted(target.info, &entry)),
+        DeleteOutcome::Removed(entry) => Ok(deleted_response(target.info, &entry)),
     }
 }
 
-/// Removes an object that cannot be read. Finalizers, owners and admission are in what cannot be
-/// read, so this takes a permission of its own (apiserver's `corrupt_obj_deleter.go`).
-async fn delete_unreadable(target: Target<'_>) -> Result<Response, Status> {
+/// Deletes an object that cannot be decoded. This bypasses finalizers, owners and admission, so it
+/// requires a separate permission (apiserver's `corrupt_obj_deleter.go`).
+async fn delete_unreadable(target: ResolvedRequest<'_>) -> Result<Response, Status> {
     let (about, backend) = (target.about(), &target.surface.backend);
     check_unsafe_delete(target).await?;
     match backend.get(target.info, &target.key(), Freshness::Newest).await {
@@ -111,19 +113,19 @@ async fn delete_unreadable(target: Target<'_>) -> Result<Response, Status> {
     let removed = backend.delete_unreadable(target.info, &target.key()).await;
     removed.map_err(|e| from_registry(&e, about))?;
     tracing::warn!(resource = %target.info.gr, cluster = %target.cluster(), name = target.name, user = %target.user.name, "deleted an object that could not be read");
-    Ok(success(target.info, target.name, ""))
+    Ok(success_response(target.info, target.name, ""))
 }
 
 fn returns_object(info: &ResourceInfo) -> bool {
     info.gr.group.is_empty() && RETURNS_OBJECT.contains(&&*info.gr.resource)
 }
 
-fn deleted(info: &ResourceInfo, entry: &Entry) -> Response {
+fn deleted_response(info: &ResourceInfo, entry: &Entry) -> Response {
     let uid = text::scan_meta(&entry.json).map(|m| m.uid).unwrap_or_default();
-    success(info, &entry.key.name, &uid)
+    success_response(info, &entry.key.name, &uid)
 }
 
-fn success(info: &ResourceInfo, name: &str, uid: &str) -> Response {
+fn success_response(info: &ResourceInfo, name: &str, uid: &str) -> Response {
     let mut details = json!({ "name": name, "kind": &*info.gr.resource });
     if !uid.is_empty() {
         details["uid"] = uid.into();
@@ -142,8 +144,8 @@ fn success(info: &ResourceInfo, name: &str, uid: &str) -> Response {
     Response::Success { code: 200, status }
 }
 
-/// A delete's options stand in its body, or in the query when there is none.
-fn options(request: &Request) -> Result<DeleteOptions, Status> {
+/// Parses the delete options from the body, or from the query if the body is empty.
+fn parse_options(request: &Request) -> Result<DeleteOptions, Status> {
     if request.body.is_empty() {
         return DeleteOptions::from_query(&request.query);
     }
@@ -167,52 +169,56 @@ fn options(request: &Request) -> Result<DeleteOptions, Status> {
     DeleteOptions::from_object(&object)
 }
 
-/// Deletes the target's object, or marks it.
-pub async fn run(write: &mut Write<'_>, options: &DeleteOptions) -> Result<Gone, Status> {
+/// Deletes the object or marks it for deletion.
+pub async fn run(
+    write: &mut WriteContext<'_>,
+    options: &DeleteOptions,
+) -> Result<DeleteOutcome, Status> {
     let target = write.target;
-    // Namespaces and CRDs take a while to go: the one that was meant is the first one seen.
-    let lasting = is_namespace(target.info) || crd::is_crd(target.info);
+    // Namespaces and CRDs are deleted in stages. Pin the first uid that we see, so that a retry
+    // cannot delete a recreated object.
+    let pins_uid = is_namespace(target.info) || crd::is_crd(target.info);
     let mut uid = options.uid.clone();
-    let mut rounds = Rounds::begin(target).await?;
-    if lasting {
-        rounds.look_again().await?;
+    let mut retry = RetryLoop::begin(target).await?;
+    if pins_uid {
+        retry.refresh().await?;
     }
     loop {
-        let outcome = match rounds.entry.clone() {
+        let outcome = match retry.entry.clone() {
             None => Err(Status::not_found(target.about())),
-            Some(entry) => round(write, options, lasting, &mut uid, entry).await,
+            Some(entry) => attempt(write, options, pins_uid, &mut uid, entry).await,
         };
-        if let Some(result) = rounds.after(outcome).await {
+        if let Some(result) = retry.handle_outcome(outcome).await {
             return result;
         }
     }
 }
 
 fn check_preconditions(
-    write: &Write<'_>,
+    write: &WriteContext<'_>,
     uid: Option<&str>,
     revision: Option<&str>,
     old: &Object,
 ) -> Result<(), Status> {
     // Kubernetes names the kind here, not the resource.
     let info = write.target.info;
-    let about = fp_object::status::About {
+    let about = fp_object::status::StatusSubject {
         group: &info.gr.group,
         resource: &info.kind,
         name: write.target.name,
     };
-    if let Some(asked) = uid.filter(|asked| *asked != old.uid()) {
-        let is = old.uid();
+    if let Some(requested) = uid.filter(|requested| *requested != old.uid()) {
+        let actual = old.uid();
         let why = format!(
-            "the UID in the precondition ({asked}) does not match the UID in record ({is}). The object might have \
+            "the UID in the precondition ({requested}) does not match the UID in record ({actual}). The object might have \
              been deleted and then recreated"
         );
         return Err(Status::conflict(about, why));
     }
-    if let Some(asked) = revision.filter(|asked| *asked != old.resource_version()) {
-        let is = old.resource_version();
+    if let Some(requested) = revision.filter(|requested| *requested != old.resource_version()) {
+        let actual = old.resource_version();
         let why = format!(
-            "the ResourceVersion in the precondition ({asked}) does not match the ResourceVersion in record ({is}). \
+            "the ResourceVersion in the precondition ({requested}) does not match the ResourceVersion in record ({actual}). \
              The object might have been modified"
         );
         return Err(Status::conflict(about, why));
@@ -220,71 +226,77 @@ fn check_preconditions(
     Ok(())
 }
 
-async fn round(
-    write: &mut Write<'_>,
+async fn attempt(
+    write: &mut WriteContext<'_>,
     options: &DeleteOptions,
-    lasting: bool,
+    pins_uid: bool,
     uid: &mut Option<String>,
     entry: Arc<Entry>,
-) -> Result<Round<Gone>, Status> {
+) -> Result<Attempt<DeleteOutcome>, Status> {
     let target = write.target;
     let old = &metadata::read(target, &entry).await?;
     check_preconditions(write, uid.as_deref(), options.resource_version.as_deref(), old)?;
-    if lasting {
+    if pins_uid {
         uid.get_or_insert_with(|| old.uid().to_owned());
     }
     let surface = target.surface;
     let attributes = write.attributes(Operation::Delete, target.name, Some(old));
     surface.admission.validate(&attributes, None).await?;
     if is_namespace(target.info) && old.is_deleting() && has_spec_finalizers(old) {
-        return Ok(Round::Kept(Gone::Waits(Stored::Entry(entry))));
+        return Ok(Attempt::NotWritten(DeleteOutcome::Terminating(ResultObject::Entry(entry))));
     }
-    let (key, at) = (target.key(), entry.revision);
-    let written = match mark(target.info, options, old) {
-        None if write.dry_run => return Ok(Round::Kept(Gone::Removed(entry))),
-        None => {
-            surface.backend.delete(target.info, &key, at, write.guards).await.map(Gone::Removed)
-        }
+    let (key, revision) = (target.key(), entry.revision);
+    let written = match mark_for_deletion(target.info, options, old) {
+        None if write.dry_run => return Ok(Attempt::NotWritten(DeleteOutcome::Removed(entry))),
+        None => surface
+            .backend
+            .delete(target.info, &key, revision, write.guards)
+            .await
+            .map(DeleteOutcome::Removed),
         Some(marked) if marked == *old => {
-            return Ok(Round::Kept(Gone::Waits(Stored::Entry(entry))));
+            return Ok(Attempt::NotWritten(DeleteOutcome::Terminating(ResultObject::Entry(entry))));
         }
         Some(marked) if write.dry_run => {
-            return Ok(Round::Kept(Gone::Waits(Stored::Object(marked))));
+            return Ok(Attempt::NotWritten(DeleteOutcome::Terminating(ResultObject::Object(
+                marked,
+            ))));
         }
         Some(marked) => {
             let marked = metadata::to_storage(write, marked).await?;
             let updated =
-                surface.backend.update(target.info, &key, at, &marked, write.guards).await;
-            updated.map(|entry| Gone::Waits(Stored::Entry(entry)))
+                surface.backend.update(target.info, &key, revision, &marked, write.guards).await;
+            updated.map(|entry| DeleteOutcome::Terminating(ResultObject::Entry(entry)))
         }
     };
     match written {
-        Ok(gone) => Ok(Round::Written(gone)),
-        Err(Error::Conflict(now)) => Ok(Round::Again(now)),
+        Ok(outcome) => Ok(Attempt::Written(outcome)),
+        Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
         Err(error) => Err(from_registry(&error, target.about())),
     }
 }
 
-/// Events own nothing (`eventStrategy.DefaultGarbageCollectionPolicy`).
-fn collects(info: &ResourceInfo) -> bool {
+/// Returns false for events, which cannot have dependents
+/// (`eventStrategy.DefaultGarbageCollectionPolicy`).
+fn supports_garbage_collection(info: &ResourceInfo) -> bool {
     !(matches!(&*info.gr.group, "" | "events.k8s.io") && &*info.gr.resource == "events")
 }
 
-/// The object as a delete leaves it while something must be done first; `None`: it goes at once.
-fn mark(info: &ResourceInfo, options: &DeleteOptions, old: &Object) -> Option<Object> {
+/// Returns the object marked for deletion, or `None` if it can be removed immediately.
+fn mark_for_deletion(info: &ResourceInfo, options: &DeleteOptions, old: &Object) -> Option<Object> {
     let mut object = old.clone();
-    if let Some(propagation) = options.propagation.filter(|_| collects(info)) {
+    if let Some(propagation) = options.propagation.filter(|_| supports_garbage_collection(info)) {
         let finalizer = match propagation {
             Propagation::Background => None,
             Propagation::Foreground => Some("foregroundDeletion"),
             Propagation::Orphan => Some("orphan"),
         };
-        let kept = object.finalizers().into_iter().filter(|f| !COLLECTOR_FINALIZERS.contains(f));
-        let kept: Vec<Value> = kept.chain(finalizer).map(Value::from).collect();
-        if kept.is_empty() {
+        let finalizers =
+            object.finalizers().into_iter().filter(|f| !COLLECTOR_FINALIZERS.contains(f));
+        let finalizers: Vec<Value> = finalizers.chain(finalizer).map(Value::from).collect();
+        if finalizers.is_empty() {
             object.remove_at(&["metadata", "finalizers"]);
         } else {
-            object.set_meta("finalizers", kept);
+            object.set_meta("finalizers", finalizers);
         }
     }
     if !old.is_deleting() && is_namespace(info) {
@@ -309,48 +321,49 @@ fn mark(info: &ResourceInfo, options: &DeleteOptions, old: &Object) -> Option<Ob
     Some(object)
 }
 
-/// The key of an object of the target's resource.
-fn key_of(target: Target<'_>, view: &View) -> ObjectKey {
-    match &view.content {
-        Content::Entry(entry) => entry.key.clone(),
-        Content::Object(object) => {
+fn key_of(target: ResolvedRequest<'_>, view: &ObjectView) -> ObjectKey {
+    match &view.body {
+        ObjectBody::Entry(entry) => entry.key.clone(),
+        ObjectBody::Object(object) => {
             fp_registry::key(target.cluster(), object.namespace(), object.name())
         }
     }
 }
 
-/// Deletes what a list selects; the answer is the list. The first refusal ends it, after the
-/// deletes that run at the same time.
+/// Deletes the selected objects and returns them as a list. On an error, finishes the current batch
+/// of deletes and stops.
 pub async fn collection(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
-    let asked = ListOptions::parse(&request.query, false)?;
-    let selection = Selection::parse(target.info, target.version, asked.labels, asked.fields)?;
-    let options = options(request)?;
+    let list_options = ListOptions::parse(&request.query, false)?;
+    let selection =
+        Selection::parse(target.info, target.version, list_options.labels, list_options.fields)?;
+    let options = parse_options(request)?;
     if options.ignore_read_errors {
         let why = "is not allowed with DELETECOLLECTION, try again after removing the option";
         return Err(Status::bad_request(format!("{IGNORE_READ_ERRORS} {why}")));
     }
-    let (page, meta) = list::page(target, &asked, &selection).await?;
-    let lens = Lens::new(target, selection);
+    let (page, meta) = list::read_page(target, &list_options, &selection).await?;
+    let projection = Projection::new(target, selection);
     let sizes = page.entries.iter().map(|entry| entry.bytes());
     let (largest, total) = (sizes.clone().max().unwrap_or(1), sizes.sum::<usize>());
-    let at_once = (BYTES_AT_ONCE / largest).clamp(1, DELETES_AT_ONCE);
-    // Deletes that run at the same time share what the request holds.
-    let in_memory = if lens.selection.needs_calls() { total } else { total.min(largest * at_once) };
-    target.cover(OBJECT_FACTOR * in_memory).await?;
-    let (source, keys): (_, Vec<ObjectKey>) = if lens.selection.needs_calls() {
-        let views = lens.selected(page.entries).await?;
+    let concurrency = (CONCURRENT_BYTES_MAX / largest).clamp(1, CONCURRENT_DELETES_MAX);
+    // Concurrent deletes share the request's memory reservation, so reserve enough for all of them.
+    let in_memory =
+        if projection.selection.needs_webhook() { total } else { total.min(largest * concurrency) };
+    target.reserve(OBJECT_FACTOR * in_memory).await?;
+    let (source, keys): (_, Vec<ObjectKey>) = if projection.selection.needs_webhook() {
+        let views = projection.select_views(page.entries).await?;
         let keys = views.iter().map(|view| key_of(target, view)).collect();
-        (Source::Ready(Arc::new(views)), keys)
+        (ItemSource::Ready(Arc::new(views)), keys)
     } else {
         let keys = page.entries.iter().map(|entry| entry.key.clone()).collect();
-        (Source::Stored(Arc::new(lens), Arc::new(page.entries)), keys)
+        (ItemSource::Stored(Arc::new(projection), Arc::new(page.entries)), keys)
     };
-    for some in keys.chunks(at_once) {
-        let deletes = some.iter().map(|key| delete_item(target, &options, key));
+    for batch in keys.chunks(concurrency) {
+        let deletes = batch.iter().map(|key| delete_item(target, &options, key));
         for outcome in join_all(deletes).await {
             warnings.extend(outcome?);
         }
@@ -358,23 +371,23 @@ pub async fn collection(
     Ok(Response::List(List::new(target, page.revision, meta, source)))
 }
 
-/// Deletes one object of a collection, if it is still there. Returns the warnings.
+/// Deletes one object of a collection if it still exists. Returns the warnings.
 async fn delete_item(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     options: &DeleteOptions,
     key: &ObjectKey,
 ) -> Result<Vec<String>, Status> {
     let mut warnings = Vec::new();
-    let one = Target { namespace: &key.namespace, name: &key.name, ..target };
-    match run(&mut Write::new(one, options.dry_run, &mut warnings), options).await {
+    let item = ResolvedRequest { namespace: &key.namespace, name: &key.name, ..target };
+    match run(&mut WriteContext::new(item, options.dry_run, &mut warnings), options).await {
         Err(status) if status.reason != Reason::NotFound => Err(status),
         _ => Ok(warnings),
     }
 }
 
-/// Whether the caller may remove the target without looking at it: what it holds cannot be read
-/// (apiserver's `plugin/policy/unsafedelete`).
-async fn check_unsafe_delete(target: Target<'_>) -> Result<(), Status> {
+/// Checks that the caller may delete an unreadable object (apiserver's
+/// `plugin/policy/unsafedelete`).
+async fn check_unsafe_delete(target: ResolvedRequest<'_>) -> Result<(), Status> {
     const VERB: &str = "unsafe-delete-ignore-read-errors";
     let gr = &target.info.gr;
     let attributes = fp_auth::Attributes {

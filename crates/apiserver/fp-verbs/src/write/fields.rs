@@ -1,14 +1,14 @@
-//! Managed fields of a write: who makes it, and what is noted of it.
+//! Maintains `metadata.managedFields` during writes.
 //!
-//! Sources: apiserver's `endpoints/handlers/create.go` (whose name a manager bears),
-//! `endpoints/handlers/fieldmanager/equality.go`; which fields a part resets is the strategies' to
-//! say.
+//! Sources: apiserver's `endpoints/handlers/create.go` (manager names) and
+//! `endpoints/handlers/fieldmanager/equality.go`. The strategies define which fields each
+//! subresource resets.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use fp_apply::updater::Kind;
+use fp_apply::updater::Updater;
 use fp_apply::{ConvertError, FieldManager, Set, managed};
 use fp_go::time;
 use fp_object::meta::Meta;
@@ -16,20 +16,21 @@ use fp_object::names::FIELD_MANAGER_MAX;
 use fp_object::status::{Cause, Details, Reason, Status};
 use fp_object::{Object, Value, proto};
 use fp_schema::merge::Schema;
-use fp_schema::{ResourceInfo, Sub, VersionInfo};
+use fp_schema::{ResourceInfo, Subresource, VersionInfo};
 
 use crate::conversion;
-use crate::request::{Request, first};
-use crate::target::Target;
+use crate::request::{Request, query_param};
+use crate::resolved_request::ResolvedRequest;
 
-/// What a webhook is asked at most for the managers of one write: as many as there may be versions.
+/// The maximum number of webhook conversions for the managed fields of one write. This matches the
+/// maximum number of versions.
 const CONVERSIONS_MAX: usize = 100;
 
-/// Who makes a write.
+/// Determines how a write is recorded in the managed fields.
 pub enum Author {
-    /// By name; empty: unknown.
+    /// Changes are attributed to this manager. The name is empty if it is unknown.
     Manager(String),
-    /// The object comes with its managed fields: it has been applied.
+    /// Server-side apply has already updated the managed fields.
     Applied,
 }
 
@@ -40,21 +41,21 @@ impl Default for Author {
 }
 
 impl Author {
-    pub fn of(request: &Request) -> Self {
+    pub fn from_request(request: &Request) -> Self {
         Self::Manager(manager(request))
     }
 }
 
-/// Who the query names, or the client's program.
+/// Returns the `fieldManager` parameter, falling back to the user agent's name.
 pub fn manager(request: &Request) -> String {
-    match first(&request.query, "fieldManager") {
-        None | Some("") => program(&request.user_agent),
+    match query_param(&request.query, "fieldManager") {
+        None | Some("") => manager_from_user_agent(&request.user_agent),
         Some(manager) => manager.to_owned(),
     }
 }
 
-/// What a user agent calls itself, up to its version.
-fn program(user_agent: &str) -> String {
+/// Derives a manager name from the part of the user agent before the version.
+fn manager_from_user_agent(user_agent: &str) -> String {
     let name = user_agent.split('/').next().unwrap_or("");
     let mut out = String::new();
     for c in name.chars().filter(|c| fp_go::is_print(*c)) {
@@ -66,65 +67,79 @@ fn program(user_agent: &str) -> String {
     out
 }
 
-/// Notes in an object that is about to be written what the author changes by it. `old` is `None`
-/// for a new object.
-pub async fn note(target: Target<'_>, author: &Author, old: Option<&Object>, object: &mut Object) {
+/// Records the author's changes in the managed fields of `object`. `old` is `None` for a new
+/// object.
+pub async fn record_update(
+    target: ResolvedRequest<'_>,
+    author: &Author,
+    old: Option<&Object>,
+    object: &mut Object,
+) {
     let Author::Manager(manager) = author else { return };
-    let live = live(target, old);
+    let live = live_or_empty(target, old);
     let sub = match target.sub {
-        // A built-in's status is not written by its create, and one that is no part of its own goes
-        // with the rest.
-        Sub::Whole if target.info.strategy.is_some() || !target.version.status => Sub::Main,
+        // Only custom resources with a status subresource need two entries. Creating a built-in
+        // does not write its status, and without the subresource the status is an ordinary field.
+        Subresource::MainAndStatus if target.info.strategy.is_some() || !target.version.status => {
+            Subresource::Main
+        }
         sub => sub,
     };
-    if sub != Sub::Whole {
+    if sub != Subresource::MainAndStatus {
         return update(target, sub, &live, object, manager).await;
     }
-    // Two parts in one write: as if the status had been written right after the rest.
+    // Record this as an update of the main resource followed by a status update.
     let status = object.remove("status");
     if let Some(old) = live.get("status") {
         object.insert("status".into(), old.clone());
     }
-    update(target, Sub::Main, &live, object, manager).await;
+    update(target, Subresource::Main, &live, object, manager).await;
     if status.as_ref() == live.get("status") {
         return;
     }
-    let rest = object.clone();
+    let without_new_status = object.clone();
     match status {
         Some(status) => drop(object.insert("status".into(), status)),
         None => drop(object.remove("status")),
     }
-    update(target, Sub::Status, &rest, object, manager).await;
+    update(target, Subresource::Status, &without_new_status, object, manager).await;
 }
 
-async fn update(target: Target<'_>, sub: Sub, live: &Object, object: &mut Object, manager: &str) {
-    // Nothing else of the object changes, so that this is all that a second run needs back.
+async fn update(
+    target: ResolvedRequest<'_>,
+    sub: Subresource,
+    live: &Object,
+    object: &mut Object,
+    manager: &str,
+) {
+    // The closure may run more than once. It only modifies `managedFields`, so that is all it has
+    // to restore.
     let sent = object.at(&["metadata", "managedFields"]).cloned();
-    let note = |fields: FieldManager<'_>| {
+    let record_update = |fields: FieldManager<'_>| {
         match &sent {
             Some(sent) => object.set_meta("managedFields", sent.clone()),
             None => drop(object.remove_at(&["metadata", "managedFields"])),
         }
         fields.update(live, object, manager);
     };
-    with(target, sub, note).await;
+    with_field_manager(target, sub, record_update).await;
 }
 
-/// The object with a configuration applied, before it gets its kind's form.
+/// Merges an applied configuration into the object. The result has not been normalized yet.
 pub async fn apply(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     old: Option<&Object>,
     config: &Object,
     manager: &str,
     force: bool,
 ) -> Result<Object, Status> {
-    let live = live(target, old);
+    let live = live_or_empty(target, old);
     let applied = |fields: FieldManager<'_>| fields.apply(&live, config, manager, force);
-    with(target, target.sub, applied).await.map_err(refused)
+    with_field_manager(target, target.sub, applied).await.map_err(apply_error_status)
 }
 
-/// Which error of an apply is which `Status`.
-pub fn refused(error: fp_apply::Error) -> Status {
+/// Converts an apply error into a `Status`.
+pub fn apply_error_status(error: fp_apply::Error) -> Status {
     match error {
         fp_apply::Error::BadRequest(why) => Status::bad_request(why),
         fp_apply::Error::Internal(why) => Status::new(500, Reason::Unknown, why),
@@ -138,8 +153,8 @@ pub fn refused(error: fp_apply::Error) -> Status {
     }
 }
 
-/// A write that leaves all but the times of its managed fields as it was leaves the times too.
-pub fn keep_times(object: &mut Object, old: &Object) {
+/// Restores the old timestamps in the managed fields if nothing else has changed.
+pub fn preserve_timestamps(object: &mut Object, old: &Object) {
     let (Some(new), Some(before)) = (managed::entries(object), managed::entries(old)) else {
         return;
     };
@@ -161,13 +176,13 @@ pub fn keep_times(object: &mut Object, old: &Object) {
     }
 }
 
-/// The object that a write starts from.
-fn live<'a>(target: Target<'_>, old: Option<&'a Object>) -> Cow<'a, Object> {
-    old.map_or_else(|| Cow::Owned(empty(target)), Cow::Borrowed)
+/// Returns the existing object, or an empty one for a create.
+fn live_or_empty<'a>(target: ResolvedRequest<'_>, old: Option<&'a Object>) -> Cow<'a, Object> {
+    old.map_or_else(|| Cow::Owned(empty_object(target)), Cow::Borrowed)
 }
 
-/// What a create starts from: Kubernetes' empty object of the kind.
-fn empty(target: Target<'_>) -> Object {
+/// Builds the zero value of the kind, as Kubernetes would.
+fn empty_object(target: ResolvedRequest<'_>) -> Object {
     let mut object = Object::new();
     object.insert("kind".into(), Value::from(&*target.info.kind));
     object.insert("apiVersion".into(), target.info.api_version(&target.version.name).into());
@@ -177,60 +192,67 @@ fn empty(target: Target<'_>) -> Object {
     }
 }
 
-/// The version of an apiVersion of the kind's group.
+/// Looks up an `apiVersion` among the resource's versions.
 fn version_of<'a>(info: &'a ResourceInfo, api_version: &str) -> Option<&'a VersionInfo> {
     let (group, version) = api_version.rsplit_once('/').unwrap_or(("", api_version));
     (group == &*info.gr.group).then(|| info.version(version)).flatten()
 }
 
-/// Calls `f` with the field manager of a part of the target's kind. It cannot wait for a
-/// conversion webhook, so if it needs one, it is called again with the webhook's answer.
-async fn with<T: Send>(
-    target: Target<'_>,
-    sub: Sub,
+/// Calls `f` with the field manager for a subresource.
+///
+/// `f` is synchronous and cannot wait for a conversion webhook. If it needs one, we call the
+/// webhook and then run `f` again with the result.
+async fn with_field_manager<T: Send>(
+    target: ResolvedRequest<'_>,
+    sub: Subresource,
     mut f: impl FnMut(FieldManager<'_>) -> T + Send,
 ) -> T {
     let now = time::now();
-    let mut known = Vec::new();
+    let mut completed = Vec::new();
     loop {
-        let (found, lacking) = with_known(target, sub, &now, &known, &mut f);
-        let Some(lacking) = lacking else { return found };
-        known.push(lacking.answered(target).await);
+        let (result, pending) = try_with_field_manager(target, sub, &now, &completed, &mut f);
+        let Some(pending) = pending else { return result };
+        completed.push(pending.call_webhook(target).await);
     }
 }
 
-/// An object that a webhook has converted, and what to.
-struct Known {
+/// The result of a webhook conversion, along with its inputs.
+struct CompletedConversion {
     object: Object,
     to: String,
     converted: Result<Object, ConvertError>,
 }
 
-/// An object that a webhook must convert.
-struct Lacking {
+/// A conversion that requires a webhook call.
+struct PendingConversion {
     object: Object,
     to: String,
 }
 
-impl Lacking {
-    async fn answered(self, target: Target<'_>) -> Known {
+impl PendingConversion {
+    async fn call_webhook(self, target: ResolvedRequest<'_>) -> CompletedConversion {
         let Self { object, to } = self;
-        let version = version_of(target.info, &to).expect("it was looked up before");
-        let outbound = &target.surface.outbound;
-        let converted = conversion::one(outbound, target.info, object.clone(), version).await;
-        Known { object, to, converted: converted.map_err(|s| ConvertError(s.message)) }
+        let version = version_of(target.info, &to).expect("the version was checked earlier");
+        let webhook_client = &target.surface.webhook_client;
+        let converted =
+            conversion::convert_one(webhook_client, target.info, object.clone(), version).await;
+        CompletedConversion {
+            object,
+            to,
+            converted: converted.map_err(|s| ConvertError(s.message)),
+        }
     }
 }
 
-/// One call of `f`, and what it lacked; then what it found is of no use.
-fn with_known<T>(
-    target: Target<'_>,
-    sub: Sub,
+/// Calls `f` once. If this also returns a pending conversion, the result of `f` must be discarded.
+fn try_with_field_manager<T>(
+    target: ResolvedRequest<'_>,
+    sub: Subresource,
     now: &str,
-    known: &[Known],
+    completed: &[CompletedConversion],
     f: &mut impl FnMut(FieldManager<'_>) -> T,
-) -> (T, Option<Lacking>) {
-    let lacking = RefCell::new(None);
+) -> (T, Option<PendingConversion>) {
+    let pending = RefCell::new(None);
     let info: &ResourceInfo = target.info;
     let api_version = info.api_version(&target.version.name);
     let builtin: Option<Arc<Schema>> = fp_builtin::merge::schema(info);
@@ -247,48 +269,52 @@ fn with_known<T>(
         if from.name == version.name {
             return Ok(object.clone());
         }
-        if let Some(known) = known.iter().find(|k| k.to == to && k.object == *object) {
-            return known.converted.clone();
+        if let Some(completed) = completed.iter().find(|k| k.to == to && k.object == *object) {
+            return completed.converted.clone();
         }
-        if known.len() >= CONVERSIONS_MAX {
-            return Err(ConvertError("its managers need too many conversions".into()));
+        if completed.len() >= CONVERSIONS_MAX {
+            return Err(ConvertError("the managed fields require too many conversions".into()));
         }
-        let outbound = &target.surface.outbound;
-        match conversion::at_once(outbound, info, object.clone(), version) {
+        let webhook_client = &target.surface.webhook_client;
+        match conversion::try_convert_sync(webhook_client, info, object.clone(), version) {
             Some(converted) => converted.map_err(|s| ConvertError(s.message)),
             None => {
-                let question = Lacking { object: object.clone(), to: to.to_owned() };
-                lacking.borrow_mut().get_or_insert(question);
-                Err(ConvertError("a webhook is asked".into()))
+                let needed = PendingConversion { object: object.clone(), to: to.to_owned() };
+                pending.borrow_mut().get_or_insert(needed);
+                Err(ConvertError("waiting for the conversion webhook".into()))
             }
         }
     };
-    let found = f(FieldManager {
-        kind: Kind {
+    let result = f(FieldManager {
+        updater: Updater {
             api_version: &api_version,
             schema: &schema,
             convert: &convert,
-            reset: &reset(info, target.version, sub),
+            reset: &reset_fields(info, target.version, sub),
         },
         kind_name: &info.kind,
-        subresource: name(sub),
-        empty: &|| empty(target),
+        subresource: subresource_name(sub),
+        empty: &|| empty_object(target),
         now,
     });
-    (found, lacking.into_inner())
+    (result, pending.into_inner())
 }
 
-fn name(sub: Sub) -> &'static str {
+fn subresource_name(sub: Subresource) -> &'static str {
     match sub {
-        Sub::Main | Sub::Whole => "",
-        Sub::Status => "status",
-        Sub::Scale => "scale",
-        Sub::Other(name) => name,
+        Subresource::Main | Subresource::MainAndStatus => "",
+        Subresource::Status => "status",
+        Subresource::Scale => "scale",
+        Subresource::Other(name) => name,
     }
 }
 
-/// The fields that a write of the part does not change, by apiVersion.
-fn reset(info: &ResourceInfo, version: &VersionInfo, sub: Sub) -> Vec<(String, Set)> {
+/// Returns the fields that a write to the subresource ignores, for each apiVersion.
+fn reset_fields(
+    info: &ResourceInfo,
+    version: &VersionInfo,
+    sub: Subresource,
+) -> Vec<(String, Set)> {
     let set = |paths: &[&[&str]]| Set::union(paths.iter().map(|path| Set::field(path)));
     if let Some(strategy) = info.strategy {
         let paths = (strategy.reset_fields)(sub);
@@ -296,13 +322,13 @@ fn reset(info: &ResourceInfo, version: &VersionInfo, sub: Sub) -> Vec<(String, S
         return if paths.is_empty() { Vec::new() } else { vec![(api_version, set(paths))] };
     }
     match sub {
-        Sub::Main | Sub::Whole if version.status => {
+        Subresource::Main | Subresource::MainAndStatus if version.status => {
             vec![(info.api_version(&version.name), set(&[&["status"]]))]
         }
-        Sub::Status => {
-            let of =
+        Subresource::Status => {
+            let for_version =
                 |v: &VersionInfo| (info.api_version(&v.name), set(&[&["metadata"], &["spec"]]));
-            info.versions.iter().filter(|v| v.status).map(of).collect()
+            info.versions.iter().filter(|v| v.status).map(for_version).collect()
         }
         _ => Vec::new(),
     }
@@ -315,19 +341,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_called_by_its_name() {
+    fn derives_manager_from_user_agent() {
         for (agent, want) in [
             ("kubectl/v1.36.0 (linux/amd64)", "kubectl"),
             ("", ""),
             ("a\u{7}b c", "ab c"),
             (&"x".repeat(200), &"x".repeat(128)),
         ] {
-            assert_eq!(program(agent), want);
+            assert_eq!(manager_from_user_agent(agent), want);
         }
     }
 
     #[test]
-    fn times_alone_are_no_change() {
+    fn ignores_timestamp_only_changes() {
         let object = |time: &str, x: i64| {
             let entry = json!({"manager": "m", "time": time});
             let value = json!({"metadata": {"managedFields": [entry]}, "spec": {"x": x}});
@@ -335,7 +361,7 @@ mod tests {
         };
         for (mut new, want) in [(object("b", 1), "a"), (object("b", 2), "b"), (object("a", 1), "a")]
         {
-            keep_times(&mut new, &object("a", 1));
+            preserve_timestamps(&mut new, &object("a", 1));
             assert_eq!(managed::entries(&new).unwrap()[0]["time"], want);
         }
     }

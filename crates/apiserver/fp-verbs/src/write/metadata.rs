@@ -1,7 +1,7 @@
-//! Changes of metadata alone, as deletion and garbage collection make them.
+//! Metadata-only updates for deletion and garbage collection.
 //!
-//! They don't convert an object whose CRD has a conversion webhook: the webhook may never answer,
-//! and the object has to go all the same. It stays in the version in which it is stored.
+//! These never call a conversion webhook, because an object must be deletable even if its webhook
+//! is down. Such an object stays in its stored version.
 
 use fp_admission::Operation;
 use fp_informer::Entry;
@@ -9,75 +9,75 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_registry::Error;
-use fp_schema::{Convert, ResourceInfo};
+use fp_schema::{Converter, ResourceInfo};
 
-use super::rounds::{Round, Rounds};
-use super::steps::Write;
+use super::retry::{Attempt, RetryLoop};
+use super::steps::WriteContext;
 use super::update;
+use crate::resolved_request::ResolvedRequest;
 use crate::status::from_registry;
-use crate::target::Target;
 
 fn has_webhook(info: &ResourceInfo) -> bool {
-    matches!(info.convert, Some(Convert::Webhook(_)))
+    matches!(info.convert, Some(Converter::Webhook(_)))
 }
 
-/// The object, in the version of the request unless that takes a webhook.
-pub async fn read(target: Target<'_>, entry: &Entry) -> Result<Object, Status> {
+/// Parses an entry, and converts it to the request's version unless that requires a webhook.
+pub async fn read(target: ResolvedRequest<'_>, entry: &Entry) -> Result<Object, Status> {
     if !has_webhook(target.info) {
         return target.object(entry).await;
     }
-    target.cover_object(entry).await?;
+    target.reserve_for_object(entry).await?;
     Ok(entry.object())
 }
 
-/// An object of [`read`] in the form in which it is stored.
-pub async fn to_storage(write: &Write<'_>, object: Object) -> Result<Object, Status> {
+/// Converts an object returned by [`read`] back to its stored form.
+pub async fn to_storage(write: &WriteContext<'_>, object: Object) -> Result<Object, Status> {
     if has_webhook(write.target.info) { Ok(object) } else { write.to_storage(object).await }
 }
 
-/// Changes the object if it still has this uid. Taking the last finalizer from an object that is
-/// being deleted removes it.
+/// Modifies the object if it still has this uid. Removing the last finalizer from a terminating
+/// object deletes it.
 pub async fn change(
-    write: &mut Write<'_>,
+    write: &mut WriteContext<'_>,
     uid: &str,
     change: impl Fn(&mut Object),
 ) -> Result<(), Status> {
-    let mut rounds = Rounds::begin(write.target).await?;
+    let mut retry = RetryLoop::begin(write.target).await?;
     loop {
-        let Some(entry) = rounds.entry.clone() else { return Ok(()) };
-        let outcome = round(write, uid, &change, &entry).await;
-        if let Some(result) = rounds.after(outcome).await {
+        let Some(entry) = retry.entry.clone() else { return Ok(()) };
+        let outcome = attempt(write, uid, &change, &entry).await;
+        if let Some(result) = retry.handle_outcome(outcome).await {
             return result;
         }
     }
 }
 
-async fn round(
-    write: &Write<'_>,
+async fn attempt(
+    write: &WriteContext<'_>,
     uid: &str,
     change: impl Fn(&mut Object),
     entry: &Entry,
-) -> Result<Round<()>, Status> {
+) -> Result<Attempt<()>, Status> {
     let target = write.target;
     let old = read(target, entry).await?;
     let mut new = old.clone();
     change(&mut new);
     if old.uid() != uid || new == old {
-        return Ok(Round::Kept(()));
+        return Ok(Attempt::NotWritten(()));
     }
     let attributes = write.attributes(Operation::Update, target.name, Some(&old));
     target.surface.admission.validate(&attributes, Some(&new)).await?;
     let (backend, key) = (&target.surface.backend, target.key());
-    let written = if update::goes_with_update(target, &new, &old) {
+    let written = if update::should_delete_during_update(target, &new, &old) {
         backend.delete(target.info, &key, entry.revision, write.guards).await
     } else {
         let new = to_storage(write, new).await?;
         backend.update(target.info, &key, entry.revision, &new, write.guards).await
     };
     match written {
-        Ok(_) => Ok(Round::Written(())),
-        Err(Error::NotFound) => Ok(Round::Again(None)),
-        Err(Error::Conflict(now)) => Ok(Round::Again(now)),
+        Ok(_) => Ok(Attempt::Written(())),
+        Err(Error::NotFound) => Ok(Attempt::Conflict(None)),
+        Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
         Err(error) => Err(from_registry(&error, target.about())),
     }
 }

@@ -8,7 +8,7 @@ pub fn is_namespace(info: &ResourceInfo) -> bool {
     info.gr.group.is_empty() && &*info.gr.resource == "namespaces"
 }
 
-/// `spec.finalizers` of a namespace.
+/// Returns whether a namespace has any `spec.finalizers`.
 pub fn has_spec_finalizers(namespace: &Object) -> bool {
     namespace.at(&["spec", "finalizers"]).and_then(Value::as_array).is_some_and(|l| !l.is_empty())
 }

@@ -1,42 +1,45 @@
-//! patch: JSON patch, merge patch, and strategic merge patch of built-ins and of custom resources
-//! in Kubernetes' own groups, such as Deployments. What is applied goes to [`apply`].
+//! The patch verb: JSON patch, merge patch and strategic merge patch. Server-side apply is in
+//! [`apply`].
 //!
-//! Sources: apiserver's `endpoints/handlers/patch.go`; for custom resources kcp's
-//! `apiextensions-apiserver/pkg/apiserver/customresource_handler.go`. There a list of type `map` is
-//! replaced, and what the patch leaves out is lost; here it merges by its key, which is what
-//! clients mean who made the patch of the built-in type.
+//! Strategic merge patch works on built-ins and on custom resources in Kubernetes' own groups, such
+//! as Deployments. For these custom resources, kcp replaces lists of type `map` and so loses the
+//! items that the patch omits. We merge such lists by key, as clients that computed the patch from
+//! the built-in type expect.
+//!
+//! Sources: apiserver's `endpoints/handlers/patch.go`, kcp's
+//! `apiextensions-apiserver/pkg/apiserver/customresource_handler.go`.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use fp_object::field::FieldError;
-use fp_object::patch::{self, Patched};
+use fp_object::patch::{self, PatchedObject};
 use fp_object::status::{Details, Reason, Status};
 use fp_object::{Object, Value, json};
 use fp_schema::{ResourceInfo, VersionInfo};
 
 use super::apply;
 use super::fields::Author;
-use super::steps::Write;
-use super::update::{self, Change};
-use crate::request::body::{self, Expected};
+use super::steps::WriteContext;
+use super::update::{self, Updater};
+use crate::request::body::{self, ExpectedType};
 use crate::request::options::{FieldValidation, WriteKind, WriteOptions};
 use crate::request::{Media, Request};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
-use crate::target::Target;
 
-/// How a patch is written.
 #[derive(Clone, Copy)]
-pub enum Kind {
+pub enum PatchType {
     Json,
     Merge,
     Strategic,
 }
 
-impl Kind {
-    /// By the body's media type. Asked for before the options, whose rules depend on it.
-    pub fn of(target: Target<'_>, media: Option<Media>) -> Result<Self, Status> {
+impl PatchType {
+    /// Determines the patch type from the body's media type. Call this before parsing the options,
+    /// whose rules depend on it.
+    pub fn from_media(target: ResolvedRequest<'_>, media: Option<Media>) -> Result<Self, Status> {
         let strategic = target.info.proto.is_some() || is_kubernetes_group(&target.info.gr.group);
         match media {
             Some(Media::JsonPatch) => Ok(Self::Json),
@@ -47,9 +50,9 @@ impl Kind {
     }
 }
 
-/// A patch body, applied to each round's object.
+/// A patch, which is reapplied to the current object on every attempt.
 pub struct Patch {
-    kind: Kind,
+    patch_type: PatchType,
     body: Bytes,
     fields: FieldValidation,
     info: Arc<ResourceInfo>,
@@ -57,74 +60,82 @@ pub struct Patch {
 }
 
 pub async fn patch(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     if request.media == Some(Media::ApplyPatch) {
         return apply::apply(target, request, warnings).await;
     }
-    let kind = Kind::of(target, request.media)?;
+    let patch_type = PatchType::from_media(target, request.media)?;
     let options = WriteOptions::parse(&request.query, WriteKind::Patch)?;
-    let mut patch = Patch::new(target, kind, request, options.fields);
-    let mut write = Write::new(target, options.dry_run, warnings).by(Author::of(request));
-    let done = update::run(&mut write, &mut patch).await?;
-    update::answer(&write, done).await
+    let mut patch = Patch::new(target, patch_type, request, options.fields);
+    let mut write = WriteContext::new(target, options.dry_run, warnings)
+        .with_author(Author::from_request(request));
+    let outcome = update::run(&mut write, &mut patch).await?;
+    update::build_response(&write, outcome).await
 }
 
 impl Patch {
-    pub fn new(target: Target<'_>, kind: Kind, request: &Request, fields: FieldValidation) -> Self {
+    pub fn new(
+        target: ResolvedRequest<'_>,
+        patch_type: PatchType,
+        request: &Request,
+        fields: FieldValidation,
+    ) -> Self {
         let version = target.version.name.clone();
-        Self { kind, body: request.body.clone(), fields, info: target.info.clone(), version }
+        Self { patch_type, body: request.body.clone(), fields, info: target.info.clone(), version }
     }
 
     fn version(&self) -> &VersionInfo {
         self.info.version(&self.version).expect("the version was resolved from this resource")
     }
 
-    /// Applies the patch to an object that has no schema here, as the Scale.
+    /// Applies the patch to an object without a schema, such as a Scale.
     pub fn apply_plain(
         &self,
         current: &Object,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let Patched { object, strict } = self.patched(current)?;
-        self.report(&object, strict, warnings)?;
+        let PatchedObject { object, strict_errors: strict } = self.apply_patch(current)?;
+        self.report_strict_errors(&object, strict, warnings)?;
         Ok(object)
     }
 
-    fn patched(&self, current: &Object) -> Result<Patched, Status> {
-        let result = match self.kind {
-            Kind::Json => patch::json_patch(current.clone(), &self.body),
-            Kind::Merge => patch::merge_patch(current.clone(), &self.body),
-            Kind::Strategic => self.strategic(current.clone()),
+    fn apply_patch(&self, current: &Object) -> Result<PatchedObject, Status> {
+        let result = match self.patch_type {
+            PatchType::Json => patch::json_patch(current.clone(), &self.body),
+            PatchType::Merge => patch::merge_patch(current.clone(), &self.body),
+            PatchType::Strategic => self.apply_strategic(current.clone()),
         };
         result.map_err(|error| match error {
             patch::Error::Malformed(why) => Status::bad_request(why),
             patch::Error::TooManyOperations(_) => Status::too_large(error),
             patch::Error::Rejected(why) => {
-                tracing::debug!(%why, "a patch does not apply");
+                tracing::debug!(%why, "cannot apply patch");
                 Status::new(422, Reason::Invalid, patch::REJECTED_MESSAGE)
                     .with_details(Details::default())
             }
             // Like Kubernetes, show the patch: the patched object may contain secrets.
-            patch::Error::NotObject { detail, .. } if matches!(self.kind, Kind::Strategic) => {
-                refused(&String::from_utf8_lossy(&self.body), &detail)
+            patch::Error::NotObject { detail, .. }
+                if matches!(self.patch_type, PatchType::Strategic) =>
+            {
+                invalid_patch(&String::from_utf8_lossy(&self.body), &detail)
             }
-            patch::Error::NotObject { patched, detail } => refused(&patched, &detail),
+            patch::Error::NotObject { patched, detail } => invalid_patch(&patched, &detail),
         })
     }
 
-    fn strategic(&self, current: Object) -> Result<Patched, patch::Error> {
+    fn apply_strategic(&self, current: Object) -> Result<PatchedObject, patch::Error> {
         if let Some(message) = self.info.proto {
             return patch::strategic_merge_patch(current, &self.body, message);
         }
-        let shape = self.version().schema.as_ref().map(|s| s.shape()).unwrap_or_default();
+        let shape = self.version().schema.as_ref().map(|s| s.patch_schema()).unwrap_or_default();
         let meta = &fp_builtin::tables::meta::OBJECT_META;
         patch::strategic_merge_custom(current, &self.body, meta, &shape)
     }
 
-    fn report(
+    fn report_strict_errors(
         &self,
         object: &Object,
         strict: Vec<String>,
@@ -132,7 +143,7 @@ impl Patch {
     ) -> Result<(), Status> {
         match self.fields {
             FieldValidation::Strict if !strict.is_empty() => {
-                Err(refused(&json::to_go_string(object), &json::strict_message(&strict)))
+                Err(invalid_patch(&json::to_go_string(object), &json::strict_message(&strict)))
             }
             FieldValidation::Warn => {
                 warnings.extend(strict);
@@ -143,32 +154,33 @@ impl Patch {
     }
 }
 
-/// The 422 about what a patch made of the object.
-fn refused(patched: &str, why: &str) -> Status {
+/// Builds the 422 for a patch whose result is invalid.
+fn invalid_patch(patched: &str, why: &str) -> Status {
     Status::invalid("", "", "", &[FieldError::invalid("patch", Value::from(patched), why)])
 }
 
 #[async_trait]
-impl Change for Patch {
+impl Updater for Patch {
     async fn apply(
         &mut self,
         current: Option<&Object>,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let current = current.expect("a patch makes no new object");
-        let Patched { mut object, mut strict } = self.patched(current)?;
-        let expected = Expected { info: &self.info, version: self.version() };
+        let current = current.expect("a patch never creates an object");
+        let PatchedObject { mut object, strict_errors: mut strict } = self.apply_patch(current)?;
+        let expected = ExpectedType { info: &self.info, version: self.version() };
         body::check_api_version(expected, &object)?;
-        match body::settle(expected, &mut object, self.fields != FieldValidation::Ignore) {
+        match body::normalize(expected, &mut object, self.fields != FieldValidation::Ignore) {
             Ok(unknown) => strict.extend(unknown),
-            Err(why) => return Err(refused(&json::to_go_string(&object), &why)),
+            Err(why) => return Err(invalid_patch(&json::to_go_string(&object), &why)),
         }
-        self.report(&object, strict, warnings)?;
+        self.report_strict_errors(&object, strict, warnings)?;
         Ok(object)
     }
 }
 
-/// A group that client-go knows types of: clients patch them as they would the built-in.
+/// Returns whether client-go has types for this group. Clients patch such resources as if they were
+/// built in.
 fn is_kubernetes_group(group: &str) -> bool {
     const WITHOUT_SUFFIX: [&str; 6] = ["", "apps", "autoscaling", "batch", "extensions", "policy"];
     const WITH_SUFFIX: [&str; 16] = [

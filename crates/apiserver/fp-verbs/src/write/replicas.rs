@@ -5,17 +5,17 @@ use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_schema::VersionInfo;
 
-/// `.spec.replicas` as keys.
-pub fn keys(path: &str) -> Vec<&str> {
+/// Splits a path such as `.spec.replicas` into its keys.
+pub fn split_path(path: &str) -> Vec<&str> {
     path.trim_start_matches('.').split('.').collect()
 }
 
-/// Checks what a scale subresource's paths point at. `spec` is false for a status update.
+/// Validates the fields that the scale subresource refers to. `spec` is false for a status update.
 pub fn validate(version: &VersionInfo, object: &Object, spec: bool) -> Vec<FieldError> {
     let Some(scale) = &version.scale else { return Vec::new() };
     let mut errors = Vec::new();
-    let mut count = |path: &str| {
-        let value = match object.at(&keys(path)) {
+    let mut check_count = |path: &str| {
+        let value = match object.at(&split_path(path)) {
             None => return,
             Some(value) => value,
         };
@@ -36,11 +36,11 @@ pub fn validate(version: &VersionInfo, object: &Object, spec: bool) -> Vec<Field
         }
     };
     if spec {
-        count(&scale.spec_replicas);
+        check_count(&scale.spec_replicas);
     }
-    count(&scale.status_replicas);
+    check_count(&scale.status_replicas);
     if let Some(path) = &scale.label_selector
-        && let Some(value) = object.at(&keys(path)).filter(|v| !v.is_string())
+        && let Some(value) = object.at(&split_path(path)).filter(|v| !v.is_string())
     {
         let detail =
             format!("{path} accessor error: {value} is of the wrong type, expected string");

@@ -1,4 +1,4 @@
-//! What create, update and patch share: the write in progress and its steps.
+//! The state and the steps shared by create, update and patch.
 //!
 //! Sources: apiserver's `registry/rest/{create,update,meta}.go`,
 //! `registry/generic/registry/store.go`, apiextensions' `registry/customresource/strategy.go`.
@@ -11,51 +11,51 @@ use fp_base::well_known::CLUSTER;
 use fp_informer::{Entry, ObjectKey};
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_object::{Object, Value, names, object_meta};
 use fp_registry::Guard;
-use fp_schema::{Sub, VersionInfo};
+use fp_schema::{Subresource, VersionInfo};
 
 use super::fields::Author;
 use super::replicas;
+use crate::resolved_request::ResolvedRequest;
 use crate::status;
-use crate::target::Target;
-use crate::view::{self, View};
+use crate::view::{self, ObjectView};
 
-/// The most owner references of an object. Kubernetes has no limit, but every reference is work for
-/// the garbage collector. Stored objects that have more keep them.
+/// The maximum number of owner references per object. Kubernetes has no limit, but every reference
+/// adds work for the garbage collector. Existing objects may keep a larger number.
 const OWNERS_MAX: usize = 1000;
 
 const METADATA: Path<'_> = Path::Child(&Path::Root, "metadata");
 
-/// What a write leaves behind.
-pub enum Stored {
+/// The object that results from a write.
+pub enum ResultObject {
     Entry(Arc<Entry>),
-    /// Not stored (dry run, or nothing changed): the object in the version of the request.
+    /// An object that was not stored, for example in a dry run. It is in the request's version.
     Object(Object),
 }
 
-/// One write.
-pub struct Write<'a> {
-    pub target: Target<'a>,
+/// The state of a write in progress.
+pub struct WriteContext<'a> {
+    pub target: ResolvedRequest<'a>,
     pub dry_run: bool,
     pub guards: &'a [Guard],
     pub author: Author,
-    /// Those of the whole request.
+    /// The warnings of the whole request.
     pub warnings: &'a mut Vec<String>,
 }
 
-impl<'a> Write<'a> {
-    pub fn new(target: Target<'a>, dry_run: bool, warnings: &'a mut Vec<String>) -> Self {
+impl<'a> WriteContext<'a> {
+    pub fn new(target: ResolvedRequest<'a>, dry_run: bool, warnings: &'a mut Vec<String>) -> Self {
         Self { target, dry_run, guards: &[], author: Author::default(), warnings }
     }
 
-    pub fn by(mut self, author: Author) -> Self {
+    pub fn with_author(mut self, author: Author) -> Self {
         self.author = author;
         self
     }
 
-    pub fn about<'b>(&self, name: &'b str) -> About<'b>
+    pub fn about<'b>(&self, name: &'b str) -> StatusSubject<'b>
     where
         'a: 'b,
     {
@@ -87,8 +87,14 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// 422 when there are errors. A custom resource is called what it calls itself.
-    pub fn check(&self, object: &Object, name: &str, errors: &[FieldError]) -> Result<(), Status> {
+    /// Returns a 422 if there are errors. For a custom resource, the message uses the kind from the
+    /// object.
+    pub fn check_errors(
+        &self,
+        object: &Object,
+        name: &str,
+        errors: &[FieldError],
+    ) -> Result<(), Status> {
         if errors.is_empty() {
             return Ok(());
         }
@@ -97,14 +103,15 @@ impl<'a> Write<'a> {
         Err(Status::invalid(&info.gr.group, kind, name, errors))
     }
 
-    /// Makes sure that the body is meant for the request's namespace, and says which it is.
-    pub fn settle_namespace(&self, object: &mut Object) -> Result<(), Status> {
-        let (asked, given) = (self.target.namespace, object.namespace());
-        if asked.is_empty() {
+    /// Sets the object's namespace to the request's namespace. Fails if the body specifies a
+    /// different one.
+    pub fn ensure_namespace(&self, object: &mut Object) -> Result<(), Status> {
+        let (requested, given) = (self.target.namespace, object.namespace());
+        if requested.is_empty() {
             object.remove_at(&["metadata", "namespace"]);
         } else if given.is_empty() {
-            object.set_meta("namespace", asked);
-        } else if given != asked {
+            object.set_meta("namespace", requested);
+        } else if given != requested {
             return Err(Status::bad_request(
                 "the namespace of the provided object does not match the namespace sent on the request",
             ));
@@ -112,47 +119,50 @@ impl<'a> Write<'a> {
         Ok(())
     }
 
-    /// Takes from an object that is too large to store who manages its fields, as Kubernetes does
-    /// before it gives up (`endpoints/handlers/{create,update,patch}.go`). An apply is about them,
-    /// and keeps them. False: there was nothing to take.
-    pub fn lightens(&self, object: &mut Object) -> bool {
+    /// Removes the managed fields from an object that is too large to store, as Kubernetes does
+    /// before it gives up (`endpoints/handlers/{create,update,patch}.go`). An apply depends on
+    /// them, so it keeps them. Returns whether anything was removed.
+    pub fn drop_managed_fields(&self, object: &mut Object) -> bool {
         !matches!(self.author, Author::Applied)
             && object.remove_at(&["metadata", "managedFields"]).is_some()
     }
 
-    /// The object in the form in which it is stored.
+    /// Converts the object to its stored form.
     pub async fn to_storage(&self, object: Object) -> Result<Object, Status> {
-        let Target { surface, info, version, .. } = self.target;
-        view::to_storage(&surface.outbound, info, version, object).await
+        let ResolvedRequest { surface, info, version, .. } = self.target;
+        view::to_storage(&surface.webhook_client, info, version, object).await
     }
 
-    /// Whether what this request has written is what its schema makes of it on reading: not when it
-    /// went through a conversion, nor when a create took away a `status` that has a default.
+    /// Returns whether the written object needs no pruning or defaulting when it is read back. That
+    /// is not guaranteed after a conversion, or if a create may have removed a `status` that has a
+    /// default.
     fn wrote_clean(&self) -> bool {
         let (info, version) = (self.target.info, self.target.version);
-        let no_status = !version.status
-            || version.schema.as_ref().is_none_or(|schema| !schema.defaults_member("status"));
-        version.name == info.storage_version().name && no_status
+        let no_status_default = !version.status
+            || version.schema.as_ref().is_none_or(|schema| !schema.has_default_for("status"));
+        version.name == info.storage_version().name && no_status_default
     }
 
-    pub async fn view(&self, stored: Stored) -> Result<View, Status> {
+    pub async fn view(&self, stored: ResultObject) -> Result<ObjectView, Status> {
         match stored {
-            Stored::Entry(entry) => {
+            ResultObject::Entry(entry) => {
                 if self.wrote_clean() {
                     entry.mark_clean(self.target.info.content_hash);
                 }
                 self.target.view(entry).await
             }
-            Stored::Object(object) => {
-                let Target { surface, info, version, .. } = self.target;
-                let object = view::as_if_stored(&surface.outbound, info, version, object).await?;
-                Ok(view::of_object(info, version, object))
+            ResultObject::Object(object) => {
+                let ResolvedRequest { surface, info, version, .. } = self.target;
+                let object =
+                    view::simulate_round_trip(&surface.webhook_client, info, version, object)
+                        .await?;
+                Ok(view::from_object(info, version, object))
             }
         }
     }
 }
 
-/// Removes what only the server may say (`WipeObjectMetaSystemFields`), and the cluster's
+/// Removes the server-managed metadata fields (`WipeObjectMetaSystemFields`) and the cluster
 /// annotation.
 pub fn wipe_server_fields(object: &mut Object) {
     let Some(Value::Object(metadata)) = object.get_mut("metadata") else { return };
@@ -169,55 +179,56 @@ pub fn wipe_server_fields(object: &mut Object) {
     }
 }
 
-/// Drops owner references that are there twice, with Kubernetes' warning.
+/// Removes duplicate owner references and adds Kubernetes' warning about them.
 pub fn dedup_owners(object: &mut Object, warnings: &mut Vec<String>) {
     let Some(Value::Object(metadata)) = object.get_mut("metadata") else { return };
     let Some(Value::Array(owners)) = metadata.get_mut("ownerReferences") else { return };
     let mut seen = HashSet::with_capacity(owners.len());
-    let mut twice = Vec::new();
+    let mut duplicates = Vec::new();
     owners.retain(|owner| {
         let is_new = seen.insert(owner.clone());
         if !is_new {
-            twice.push(owner.get("uid").and_then(Value::as_str).unwrap_or("").to_owned());
+            duplicates.push(owner.get("uid").and_then(Value::as_str).unwrap_or("").to_owned());
         }
         is_new
     });
-    if !twice.is_empty() {
+    if !duplicates.is_empty() {
         warnings.push(format!(
             ".metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, \
              and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: {}",
-            twice.join(", ")
+            duplicates.join(", ")
         ));
     }
 }
 
-/// What differs between a built-in, ruled by its strategy, and a custom resource, ruled by its
-/// schema: before and at validation.
-impl Write<'_> {
+/// Preparation and validation. Built-in resources use their strategy, and custom resources use
+/// their schema.
+impl WriteContext<'_> {
     pub fn prepare_create(&self, object: &mut Object) {
         let target = &self.target;
         if let Some(strategy) = target.info.strategy {
             (strategy.prepare_create)(object);
             return;
         }
-        if target.version.status && target.sub != Sub::Whole {
+        if target.version.status && target.sub != Subresource::MainAndStatus {
             object.remove("status");
         }
         object.set_meta("generation", 1);
     }
 
-    /// `judged` is what the strategy says of a definition ([`crate::write::crd::judge`]).
+    /// Validates a new object. For a CRD, `crd_errors` holds the result of
+    /// [`super::crd::validate_on_pool`].
     pub fn validate_create(
         &self,
         object: &Object,
-        judged: Option<Vec<FieldError>>,
+        crd_errors: Option<Vec<FieldError>>,
     ) -> Vec<FieldError> {
         let target = self.target;
         if let Some(error) = too_many_owners(object, None) {
             return vec![error];
         }
         if let Some(strategy) = target.info.strategy {
-            let mut errors = judged.unwrap_or_else(|| (strategy.validate)(object));
+            let mut errors = crd_errors.unwrap_or_else(|| (strategy.validate)(object));
             if errors.is_empty() {
                 errors = object_meta::validate(
                     object,
@@ -251,7 +262,7 @@ impl Write<'_> {
             (strategy.prepare_update)(object, old, target.sub);
             return;
         }
-        if target.sub == Sub::Status {
+        if target.sub == Subresource::Status {
             let status = object.remove("status");
             let revision = object.resource_version().to_owned();
             *object = old.clone();
@@ -261,12 +272,13 @@ impl Write<'_> {
             set_or_remove(object, "status", status);
             return;
         }
-        if target.version.status && target.sub != Sub::Whole {
+        if target.version.status && target.sub != Subresource::MainAndStatus {
             set_or_remove(object, "status", old.get("status").cloned());
         }
-        let counts = |key: &str| key != "metadata" && !(target.version.status && key == "status");
+        let affects_generation =
+            |key: &str| key != "metadata" && !(target.version.status && key == "status");
         let same = |a: &Object, b: &Object| {
-            a.iter().all(|(key, value)| !counts(key) || b.get(key) == Some(value))
+            a.iter().all(|(key, value)| !affects_generation(key) || b.get(key) == Some(value))
         };
         if !same(object, old) || !same(old, object) {
             object.set_meta("generation", old.generation() + 1);
@@ -277,7 +289,7 @@ impl Write<'_> {
         &mut self,
         object: &Object,
         old: &Object,
-        judged: Option<Vec<FieldError>>,
+        crd_errors: Option<Vec<FieldError>>,
     ) -> Vec<FieldError> {
         let target = self.target;
         if let Some(error) = too_many_owners(object, Some(old)) {
@@ -288,25 +300,25 @@ impl Write<'_> {
             object_meta::validate(object, namespaced, names::name_is_path_segment, METADATA);
         errors.extend(object_meta::validate_update(object, old, METADATA));
         if let Some(strategy) = target.info.strategy {
-            let judged =
-                judged.unwrap_or_else(|| (strategy.validate_update)(object, old, target.sub));
-            errors.extend(judged);
+            let strategy_errors =
+                crd_errors.unwrap_or_else(|| (strategy.validate_update)(object, old, target.sub));
+            errors.extend(strategy_errors);
             return errors;
         }
         let types = self.type_errors(object);
         if !types.is_empty() {
             return types;
         }
-        let status_only = target.sub == Sub::Status;
+        let status_only = target.sub == Subresource::Status;
         if let Some(schema) = &target.version.schema {
-            let mut kept = Vec::new();
+            let mut ratcheted = Vec::new();
             errors.extend(if status_only {
-                schema.validate_status(object, Some(old), &mut kept)
+                schema.validate_status(object, Some(old), &mut ratcheted)
             } else {
-                schema.validate(object, Some(old), &mut kept)
+                schema.validate(object, Some(old), &mut ratcheted)
             });
-            for broken in kept {
-                let warning = broken.to_string();
+            for violation in ratcheted {
+                let warning = violation.to_string();
                 if !self.warnings.contains(&warning) {
                     self.warnings.push(warning);
                 }
@@ -333,21 +345,26 @@ impl Write<'_> {
         errors
     }
 
-    /// Says what is odd about an object that is valid: one that is refused is not warned of
-    /// (`rest.BeforeCreate`, `rest.BeforeUpdate`).
-    pub fn warn(&mut self, object: &Object, old: Option<&Object>, judged: Vec<String>) {
+    /// Adds warnings about an object that has passed validation. As in `rest.BeforeCreate` and
+    /// `rest.BeforeUpdate`, invalid objects do not get these warnings.
+    pub fn add_warnings(
+        &mut self,
+        object: &Object,
+        old: Option<&Object>,
+        crd_warnings: Vec<String>,
+    ) {
         let info = self.target.info;
-        for warning in judged {
+        for warning in crd_warnings {
             if !self.warnings.contains(&warning) {
                 self.warnings.push(warning);
             }
         }
-        if info.strategy.is_none() && self.target.sub != Sub::Status {
-            self.warn_of_finalizers(object, old);
+        if info.strategy.is_none() && self.target.sub != Subresource::Status {
+            self.warn_about_finalizers(object, old);
         }
     }
 
-    fn warn_of_finalizers(&mut self, object: &Object, old: Option<&Object>) {
+    fn warn_about_finalizers(&mut self, object: &Object, old: Option<&Object>) {
         const STANDARD: [&str; 3] = ["orphan", "foregroundDeletion", "kubernetes"];
         let before = old.map(Meta::finalizers).unwrap_or_default();
         for finalizer in object.finalizers() {
@@ -370,7 +387,7 @@ impl Write<'_> {
     }
 
     pub fn allows_create_on_update(&self) -> bool {
-        self.target.sub == Sub::Main
+        self.target.sub == Subresource::Main
             && self.target.info.strategy.is_some_and(|s| s.allow_create_on_update)
     }
 

@@ -1,4 +1,4 @@
-//! update and patch: one pipeline.
+//! The update verb, and the pipeline that it shares with patch.
 //!
 //! Sources: apiserver's `registry/generic/registry/store.go` (Update), `registry/rest/update.go`,
 //! `endpoints/handlers/{update,patch}.go`.
@@ -7,73 +7,76 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_admission::Operation;
-use fp_auth::Attributes as Asked;
+use fp_auth::Attributes as AuthzAttributes;
 use fp_base::well_known::CLUSTER;
 use fp_informer::Entry;
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_object::{Object, Value};
 use fp_registry::{Error, Freshness};
-use fp_schema::Sub;
+use fp_schema::Subresource;
 
 use super::fields::{self, Author};
 use super::namespace::{has_spec_finalizers, is_namespace};
-use super::rounds::{Round, Rounds};
-use super::steps::{Stored, Write, dedup_owners};
+use super::retry::{Attempt, RetryLoop};
+use super::steps::{ResultObject, WriteContext, dedup_owners};
 use super::{crd, create};
 use crate::request::Request;
-use crate::request::body::{self, Expected};
+use crate::request::body::{self, ExpectedType};
 use crate::request::options::{WriteKind, WriteOptions};
+use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
 use crate::status::{OPTIMISTIC_LOCK, from_registry};
-use crate::target::Target;
 use crate::{authorize, view};
 
-/// How the new object is made of the current one (`None`: there is none).
+/// Computes the new object from the current one.
 #[async_trait]
-pub trait Change: Send + Sync {
-    /// The resourceVersion that the object must have, when one was named.
-    fn expects(&self) -> Option<&str> {
+pub trait Updater: Send + Sync {
+    /// Returns the resourceVersion that the current object must have, if the request specified one.
+    fn expected_revision(&self) -> Option<&str> {
         None
     }
-    /// Called once for each round whose object has the version that is expected.
+    /// Returns the new object. `current` is `None` if the object does not exist. Called once per
+    /// attempt, after the resourceVersion check.
     async fn apply(
         &mut self,
         current: Option<&Object>,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status>;
-    /// The body of a PUT may make a new object, where the resource allows it.
+    /// Returns whether this update can create a missing object, provided that the resource allows
+    /// it.
     fn may_create(&self) -> bool {
         false
     }
 }
 
-/// A PUT's body.
+/// Replaces the object with the body of a PUT.
 pub struct Replace {
     object: Object,
-    expects: Option<String>,
+    expected_revision: Option<String>,
 }
 
 impl Replace {
     pub fn new(object: Object) -> Self {
-        let expects = match object.resource_version() {
+        let expected_revision = match object.resource_version() {
             "" | "0" => None,
             revision => Some(revision.to_owned()),
         };
-        Self { object, expects }
+        Self { object, expected_revision }
     }
 }
 
 #[async_trait]
-impl Change for Replace {
-    fn expects(&self) -> Option<&str> {
-        self.expects.as_deref()
+impl Updater for Replace {
+    fn expected_revision(&self) -> Option<&str> {
+        self.expected_revision.as_deref()
     }
 
     async fn apply(&mut self, _: Option<&Object>, _: &mut Vec<String>) -> Result<Object, Status> {
-        // Once the expected object has changed there is no round that needs the body again.
-        Ok(match self.expects {
+        // With an expected revision, a retry fails before it gets here, so the body does not need
+        // to be cloned.
+        Ok(match self.expected_revision {
             Some(_) => std::mem::take(&mut self.object),
             None => self.object.clone(),
         })
@@ -84,32 +87,36 @@ impl Change for Replace {
     }
 }
 
-/// What a write did.
-pub struct Done {
-    pub stored: Stored,
+/// The result of a successful update.
+pub struct UpdateOutcome {
+    pub stored: ResultObject,
     pub created: bool,
 }
 
 pub async fn update(
-    target: Target<'_>,
+    target: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Update)?;
-    let mut write = Write::new(target, options.dry_run, warnings).by(Author::of(request));
-    let expected = Expected { info: target.info, version: target.version };
+    let mut write = WriteContext::new(target, options.dry_run, warnings)
+        .with_author(Author::from_request(request));
+    let expected = ExpectedType { info: target.info, version: target.version };
     let mut object =
         body::decode(expected, request.media, &request.body, options.fields, write.warnings)?;
-    write.settle_namespace(&mut object)?;
+    write.ensure_namespace(&mut object)?;
     check_name(&object, target.name)?;
     dedup_owners(&mut object, write.warnings);
-    let done = run(&mut write, &mut Replace::new(object)).await?;
-    answer(&write, done).await
+    let outcome = run(&mut write, &mut Replace::new(object)).await?;
+    build_response(&write, outcome).await
 }
 
-pub async fn answer(write: &Write<'_>, done: Done) -> Result<Response, Status> {
-    let code = if done.created { 201 } else { 200 };
-    Ok(Response::Object { code, view: write.view(done.stored).await? })
+pub async fn build_response(
+    write: &WriteContext<'_>,
+    outcome: UpdateOutcome,
+) -> Result<Response, Status> {
+    let code = if outcome.created { 201 } else { 200 };
+    Ok(Response::Object { code, view: write.view(outcome.stored).await? })
 }
 
 pub fn check_name(object: &Object, name: &str) -> Result<(), Status> {
@@ -127,29 +134,35 @@ pub fn check_name(object: &Object, name: &str) -> Result<(), Status> {
     )))
 }
 
-/// Changes the target's object.
-pub async fn run(write: &mut Write<'_>, change: &mut dyn Change) -> Result<Done, Status> {
-    let kept = write.warnings.len();
-    let mut rounds = Rounds::begin(write.target).await?;
+/// Updates the object, retrying on conflicts.
+pub async fn run(
+    write: &mut WriteContext<'_>,
+    updater: &mut dyn Updater,
+) -> Result<UpdateOutcome, Status> {
+    let n_warnings = write.warnings.len();
+    let mut retry = RetryLoop::begin(write.target).await?;
     loop {
-        write.warnings.truncate(kept);
-        let outcome = match rounds.entry.clone() {
-            Some(entry) => existing(write, change, entry).await,
-            None => absent(write, change).await,
+        write.warnings.truncate(n_warnings);
+        let outcome = match retry.entry.clone() {
+            Some(entry) => update_existing(write, updater, entry).await,
+            None => create_on_update(write, updater).await,
         };
-        if let Some(result) = rounds.after(outcome).await {
+        if let Some(result) = retry.handle_outcome(outcome).await {
             return result;
         }
     }
 }
 
-async fn absent(write: &mut Write<'_>, change: &mut dyn Change) -> Result<Round<Done>, Status> {
+async fn create_on_update(
+    write: &mut WriteContext<'_>,
+    updater: &mut dyn Updater,
+) -> Result<Attempt<UpdateOutcome>, Status> {
     let target = write.target;
-    let forced = matches!(write.author, Author::Applied) && target.sub == Sub::Main;
-    if !change.may_create() || !(forced || write.allows_create_on_update()) {
+    let is_apply = matches!(write.author, Author::Applied) && target.sub == Subresource::Main;
+    if !updater.may_create() || !(is_apply || write.allows_create_on_update()) {
         return Err(Status::not_found(target.about()));
     }
-    let mut object = change.apply(None, write.warnings).await?;
+    let mut object = updater.apply(None, write.warnings).await?;
     if !object.uid().is_empty() {
         let why = format!(
             "Precondition failed: UID in precondition: {}, UID in object meta: ",
@@ -157,7 +170,7 @@ async fn absent(write: &mut Write<'_>, change: &mut dyn Change) -> Result<Round<
         );
         return Err(Status::conflict(target.about(), why));
     }
-    let asked = Asked {
+    let attributes = AuthzAttributes {
         user: target.user,
         cluster: Some(target.scope),
         verb: "create",
@@ -170,39 +183,39 @@ async fn absent(write: &mut Write<'_>, change: &mut dyn Change) -> Result<Round<
         path: None,
         deep: false,
     };
-    let verdict = target.surface.authorizer.authorize(&asked).await;
+    let verdict = target.surface.authorizer.authorize(&attributes).await;
     if !verdict.allowed() {
-        return Err(authorize::forbidden(&asked, &verdict));
+        return Err(authorize::forbidden(&attributes, &verdict));
     }
     object.remove_at(&["metadata", "resourceVersion"]);
     match create::run(write, object).await {
-        Ok(stored) => Ok(Round::Written(Done { stored, created: true })),
+        Ok(stored) => Ok(Attempt::Written(UpdateOutcome { stored, created: true })),
         Err(status) if status.reason == fp_object::status::Reason::AlreadyExists => {
             let found =
                 target.surface.backend.get(target.info, &target.key(), Freshness::Newest).await;
-            Ok(Round::Again(found.map_err(|e| from_registry(&e, target.about()))?))
+            Ok(Attempt::Conflict(found.map_err(|e| from_registry(&e, target.about()))?))
         }
         Err(status) => Err(status),
     }
 }
 
-async fn existing(
-    write: &mut Write<'_>,
-    change: &mut dyn Change,
+async fn update_existing(
+    write: &mut WriteContext<'_>,
+    updater: &mut dyn Updater,
     entry: Arc<Entry>,
-) -> Result<Round<Done>, Status> {
+) -> Result<Attempt<UpdateOutcome>, Status> {
     let target = write.target;
     let revision = entry.revision.to_string();
-    if change.expects().is_some_and(|expected| expected != revision) {
-        return Err(revision_refused(target, change.expects().unwrap_or("")));
+    if updater.expected_revision().is_some_and(|expected| expected != revision) {
+        return Err(revision_error(target, updater.expected_revision().unwrap_or("")));
     }
     let old = target.object(&entry).await?;
-    let mut object = change.apply(Some(&old), write.warnings).await?;
-    write.settle_namespace(&mut object)?;
+    let mut object = updater.apply(Some(&old), write.warnings).await?;
+    write.ensure_namespace(&mut object)?;
     check_name(&object, target.name)?;
     check_uid(target.about(), &object, &old)?;
     keep_server_fields(&mut object, &old);
-    fields::note(target, &write.author, Some(&old), &mut object).await;
+    fields::record_update(target, &write.author, Some(&old), &mut object).await;
 
     let surface = target.surface;
     {
@@ -214,24 +227,30 @@ async fn existing(
     object.set_meta("resourceVersion", revision);
 
     before_update(write, &mut object, &old);
-    fields::keep_times(&mut object, &old);
-    let judged = crd::judge(target, &mut object, Some(&old)).await?;
-    let errors = write.validate_update(&object, &old, judged.errors);
-    write.check(&object, target.name, &errors)?;
-    write.warn(&object, Some(&old), judged.warnings);
+    fields::preserve_timestamps(&mut object, &old);
+    let validation = crd::validate_on_pool(target, &mut object, Some(&old)).await?;
+    let errors = write.validate_update(&object, &old, validation.errors);
+    write.check_errors(&object, target.name, &errors)?;
+    write.add_warnings(&object, Some(&old), validation.warnings);
     {
         let attributes = write.attributes(Operation::Update, target.name, Some(&old));
         surface.admission.validate(&attributes, Some(&object)).await?;
     }
 
-    if goes_with_update(target, &object, &old) {
+    if should_delete_during_update(target, &object, &old) {
         return remove(write, object, &entry).await;
     }
-    if object == old && is_stored_so(write, &entry, &old) {
-        return Ok(Round::Kept(Done { stored: Stored::Entry(entry), created: false }));
+    if object == old && is_storage_current(write, &entry, &old) {
+        return Ok(Attempt::NotWritten(UpdateOutcome {
+            stored: ResultObject::Entry(entry),
+            created: false,
+        }));
     }
     if write.dry_run {
-        return Ok(Round::Kept(Done { stored: Stored::Object(object), created: false }));
+        return Ok(Attempt::NotWritten(UpdateOutcome {
+            stored: ResultObject::Object(object),
+            created: false,
+        }));
     }
     let mut object = write.to_storage(object).await?;
     let key = target.key();
@@ -239,41 +258,45 @@ async fn existing(
         surface.backend.update(target.info, &key, entry.revision, object, write.guards).await
     };
     let mut stored = store(&object).await;
-    if matches!(stored, Err(Error::TooLarge { .. })) && write.lightens(&mut object) {
+    if matches!(stored, Err(Error::TooLarge { .. })) && write.drop_managed_fields(&mut object) {
         stored = store(&object).await;
     }
     match stored {
-        Ok(entry) => Ok(Round::Written(Done { stored: Stored::Entry(entry), created: false })),
-        // A body that names its resourceVersion is refused in the next round.
-        Err(Error::Conflict(now)) => Ok(Round::Again(now)),
-        Err(Error::NotFound) => Ok(Round::Again(None)),
+        Ok(entry) => Ok(Attempt::Written(UpdateOutcome {
+            stored: ResultObject::Entry(entry),
+            created: false,
+        })),
+        // If the body specifies a resourceVersion, the next attempt rejects it.
+        Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
+        Err(Error::NotFound) => Ok(Attempt::Conflict(None)),
         Err(error) => Err(from_registry(&error, target.about())),
     }
 }
 
-/// False when storing the very same object would change the bytes: they predate the schema, or are
-/// of a version that is no longer stored.
-fn is_stored_so(write: &Write<'_>, entry: &Entry, old: &Object) -> bool {
+/// Returns false if rewriting the unchanged object would change the stored bytes, because they
+/// predate the current schema or storage version.
+fn is_storage_current(write: &WriteContext<'_>, entry: &Entry, old: &Object) -> bool {
     let info = write.target.info;
     let stored = info.storage_version();
     if info.strategy.is_some() || entry.is_clean(info.content_hash) {
         return true;
     }
-    let ruled = stored.schema.is_some() && write.target.version.name == stored.name;
-    view::is_current(info, entry) && (!ruled || entry.object() == *old)
+    let has_storage_schema = stored.schema.is_some() && write.target.version.name == stored.name;
+    view::is_in_storage_version(info, entry) && (!has_storage_schema || entry.object() == *old)
 }
 
-fn check_uid(about: About<'_>, object: &Object, old: &Object) -> Result<(), Status> {
-    let (asked, is) = (object.uid(), old.uid());
-    if asked.is_empty() || asked == is {
+fn check_uid(about: StatusSubject<'_>, object: &Object, old: &Object) -> Result<(), Status> {
+    let (requested, actual) = (object.uid(), old.uid());
+    if requested.is_empty() || requested == actual {
         return Ok(());
     }
-    let why =
-        format!("Precondition failed: UID in precondition: {asked}, UID in object meta: {is}");
+    let why = format!(
+        "Precondition failed: UID in precondition: {requested}, UID in object meta: {actual}"
+    );
     Err(Status::conflict(about, why))
 }
 
-/// The cluster's annotation is as stored, whatever the body says.
+/// Removes `selfLink` and restores the cluster annotation, which clients cannot change.
 fn keep_server_fields(object: &mut Object, old: &Object) {
     object.remove_at(&["metadata", "selfLink"]);
     match old.annotation(CLUSTER) {
@@ -283,7 +306,7 @@ fn keep_server_fields(object: &mut Object, old: &Object) {
 }
 
 /// Checks the new object's resourceVersion against the current one.
-fn check_revision(write: &Write<'_>, object: &Object, current: &str) -> Result<(), Status> {
+fn check_revision(write: &WriteContext<'_>, object: &Object, current: &str) -> Result<(), Status> {
     let target = write.target;
     match object.resource_version() {
         "" | "0" if write.allows_unconditional_update() => Ok(()),
@@ -293,28 +316,29 @@ fn check_revision(write: &Write<'_>, object: &Object, current: &str) -> Result<(
             let gr = &target.info.gr;
             Err(Status::invalid(&gr.group, &gr.resource, target.name, &[error]))
         }
-        asked if asked == current => Ok(()),
-        asked => Err(revision_refused(target, asked)),
+        requested if requested == current => Ok(()),
+        requested => Err(revision_error(target, requested)),
     }
 }
 
-/// 409 for another revision than the current one, 422 for what is none.
-fn revision_refused(target: Target<'_>, asked: &str) -> Status {
-    if asked.parse::<u64>().is_ok() {
+/// Returns a 409 for a stale resourceVersion, or a 422 for a malformed one.
+fn revision_error(target: ResolvedRequest<'_>, requested: &str) -> Status {
+    if requested.parse::<u64>().is_ok() {
         return Status::conflict(target.about(), OPTIMISTIC_LOCK);
     }
-    let why = format!("strconv.ParseUint: parsing {}: invalid syntax", fp_go::quote(asked));
-    let error = FieldError::invalid("metadata.resourceVersion", asked, why);
+    let why = format!("strconv.ParseUint: parsing {}: invalid syntax", fp_go::quote(requested));
+    let error = FieldError::invalid("metadata.resourceVersion", requested, why);
     Status::invalid(&target.info.gr.group, &target.info.kind, target.name, &[error])
 }
 
-/// `rest.BeforeUpdate` up to validation.
-fn before_update(write: &Write<'_>, object: &mut Object, old: &Object) {
+/// Runs the part of `rest.BeforeUpdate` that precedes validation.
+fn before_update(write: &WriteContext<'_>, object: &mut Object, old: &Object) {
     match old.at(&["metadata", "generation"]) {
         Some(generation) => object.set_meta("generation", generation.clone()),
         None => drop(object.remove_at(&["metadata", "generation"])),
     }
-    // A part that is taken from the old object leaves the note of who has changed what.
+    // `prepare_update` may copy the metadata from the old object, so preserve the new managed
+    // fields.
     let managed = object.remove_at(&["metadata", "managedFields"]);
     write.prepare_update(object, old);
     match managed {
@@ -324,7 +348,7 @@ fn before_update(write: &Write<'_>, object: &mut Object, old: &Object) {
     if object.uid().is_empty() {
         object.set_meta("uid", old.uid());
     }
-    // An update neither changes when the object was made nor when it began to be deleted.
+    // An update cannot change the creation or deletion timestamp.
     for field in ["creationTimestamp", "deletionTimestamp"] {
         match old.at(&["metadata", field]) {
             Some(time) => object.set_meta(field, time.clone()),
@@ -340,35 +364,43 @@ fn before_update(write: &Write<'_>, object: &mut Object, old: &Object) {
     }
 }
 
-/// An update that takes the last finalizer from an object that is being deleted removes it
-/// (`ShouldDeleteDuringUpdate`); a namespace has finalizers in its spec too.
-pub fn goes_with_update(target: Target<'_>, object: &Object, old: &Object) -> bool {
+/// Returns whether the update removes the last finalizer from a terminating object
+/// (`ShouldDeleteDuringUpdate`). For a namespace, `spec.finalizers` must be empty too.
+pub fn should_delete_during_update(
+    target: ResolvedRequest<'_>,
+    object: &Object,
+    old: &Object,
+) -> bool {
     let grace =
         old.at(&["metadata", "deletionGracePeriodSeconds"]).and_then(Value::as_i64).unwrap_or(0);
-    let held = is_namespace(target.info) && has_spec_finalizers(object);
-    old.is_deleting() && grace == 0 && object.finalizers().is_empty() && !held
+    let is_blocked = is_namespace(target.info) && has_spec_finalizers(object);
+    old.is_deleting() && grace == 0 && object.finalizers().is_empty() && !is_blocked
 }
 
-async fn remove(write: &Write<'_>, object: Object, entry: &Entry) -> Result<Round<Done>, Status> {
+async fn remove(
+    write: &WriteContext<'_>,
+    object: Object,
+    entry: &Entry,
+) -> Result<Attempt<UpdateOutcome>, Status> {
     let target = write.target;
-    let done = Done { stored: Stored::Object(object), created: false };
+    let outcome = UpdateOutcome { stored: ResultObject::Object(object), created: false };
     if write.dry_run {
-        return Ok(Round::Kept(done));
+        return Ok(Attempt::NotWritten(outcome));
     }
     let key = target.key();
     match target.surface.backend.delete(target.info, &key, entry.revision, write.guards).await {
-        Ok(_) | Err(Error::NotFound | Error::Conflict(None)) => Ok(Round::Written(done)),
-        Err(Error::Conflict(now)) => Ok(Round::Again(now)),
+        Ok(_) | Err(Error::NotFound | Error::Conflict(None)) => Ok(Attempt::Written(outcome)),
+        Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
         Err(error) => Err(from_registry(&error, target.about())),
     }
 }
 
-/// Which part of an object a subresource's URL writes.
-pub fn sub_of(name: &str, known: &'static [&'static str]) -> Option<Sub> {
+/// Parses a subresource name. `known` lists the resource's additional subresources.
+pub fn parse_subresource(name: &str, known: &'static [&'static str]) -> Option<Subresource> {
     match name {
-        "" => Some(Sub::Main),
-        "status" => Some(Sub::Status),
-        "scale" => Some(Sub::Scale),
-        other => known.iter().find(|k| **k == other).map(|k| Sub::Other(k)),
+        "" => Some(Subresource::Main),
+        "status" => Some(Subresource::Status),
+        "scale" => Some(Subresource::Scale),
+        other => known.iter().find(|k| **k == other).map(|k| Subresource::Other(k)),
     }
 }

@@ -1,18 +1,18 @@
-//! Server-side apply, and who manages what after any write.
+//! Server-side apply, and the managed fields after each type of write.
 
 use expect_test::{Expect, expect};
 use fp_base::{ClusterName, Gvr};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
-use fp_schema::Sub;
-use fp_verbs::local::At;
+use fp_schema::Subresource;
+use fp_verbs::local::ObjectRef;
 use fp_verbs::response::Response;
 use serde_json::json;
 
 use crate::server::{Server, object, show};
 
-/// Code and revision, the object's parts, and a line for each manager with its paths.
-fn tell(code: u16, object: &Object) -> String {
+/// Formats the status code, revision and content, followed by one line per field manager.
+fn describe(code: u16, object: &Object) -> String {
     let mut out = format!("{code} @{}", object.resource_version());
     for part in ["data", "spec", "status"] {
         if let Some(value) = object.get(part) {
@@ -32,7 +32,8 @@ fn tell(code: u16, object: &Object) -> String {
             entry["fieldsV1"]
         )
     };
-    // They are in the order of their times, which may fall into one second or not.
+    // Sort the lines. The entries are ordered by timestamp, which makes their order
+    // timing-dependent.
     let mut lines: Vec<String> = entries.into_iter().flatten().map(line).collect();
     lines.sort();
     out.extend(lines);
@@ -44,17 +45,17 @@ async fn check(script: &str, want: Expect) {
     let mut out = Vec::new();
     for line in script.lines().map(str::trim).filter(|l| !l.is_empty()) {
         let (head, body) = line.split_at(line.find(['{', '[']).unwrap_or(line.len()));
-        let answer = server.send(head, body.to_owned()).await;
-        out.push(match &answer.result {
-            Ok(Response::Object { code, view }) => tell(*code, &object(view)),
-            _ => show(answer),
+        let response = server.send(head, body.to_owned()).await;
+        out.push(match &response.result {
+            Ok(Response::Object { code, view }) => describe(*code, &object(view)),
+            _ => show(response),
         });
     }
     want.assert_eq(&out.join("\n"));
 }
 
 #[tokio::test]
-async fn apply_makes_changes_and_leaves_alone() {
+async fn apply_creates_updates_and_detects_conflicts() {
     check(
         r#"
         PATCH /api/v1/namespaces/default/configmaps/a?fieldManager=x apply {"apiVersion":"v1","kind":"ConfigMap","data":{"k":"1","l":"1"}}
@@ -96,7 +97,7 @@ async fn apply_makes_changes_and_leaves_alone() {
 }
 
 #[tokio::test]
-async fn every_write_is_noted() {
+async fn every_write_updates_managed_fields() {
     check(
         r#"
         POST /apis/example.com/v1/namespaces/default/lamps?fieldManager=maker {"apiVersion":"example.com/v1","kind":"Lamp","metadata":{"name":"a","labels":{"l":"1"}},"spec":{"color":"red"},"status":{"lit":1}}
@@ -133,7 +134,7 @@ async fn every_write_is_noted() {
 }
 
 #[tokio::test]
-async fn what_is_refused() {
+async fn rejects_invalid_applies() {
     check(
         r#"
         PATCH /api/v1/namespaces/default/configmaps/a apply {}
@@ -163,7 +164,7 @@ async fn what_is_refused() {
 }
 
 #[tokio::test]
-async fn an_empty_list_forgets_the_managers() {
+async fn empty_list_resets_managed_fields() {
     check(
         r#"
         POST /api/v1/namespaces/default/configmaps {"metadata":{"name":"a"},"data":{"k":"1"}}
@@ -184,16 +185,17 @@ async fn an_empty_list_forgets_the_managers() {
 }
 
 #[tokio::test]
-async fn writes_of_the_server_are_its_own() {
+async fn internal_writes_use_kcp_manager() {
     let server = Server::start().await;
     let (client, root) = (server.client(), ClusterName::root());
     let gvr = Gvr::new("example.com", "v1", "lamps");
-    let at = At { cluster: &root, gvr: &gvr, namespace: "default", name: "a" };
+    let object_ref = ObjectRef { cluster: &root, gvr: &gvr, namespace: "default", name: "a" };
     let lamp = json!({"metadata": {"name": "a", "namespace": "default"}, "spec": {"color": "red"}, "status": {"lit": 1}});
-    let made = client.create(&root, &gvr, lamp.as_object().expect("a map").clone()).await;
+    let created = client.create(&root, &gvr, lamp.as_object().expect("a map").clone()).await;
     let both = json!({"spec": {"bulbs": 2}, "status": {"lit": 2}});
-    let changed = client.merge(at, Sub::Whole, &both).await;
-    let lines = [made, changed].map(|object| tell(200, &object.expect("a write")));
+    let changed = client.merge(object_ref, Subresource::MainAndStatus, &both).await;
+    let lines =
+        [created, changed].map(|object| describe(200, &object.expect("the write succeeds")));
     expect![[r#"
         200 @1 spec={"bulbs":1,"color":"red"} status={"lit":1}
            kcp Update example.com/v1: {"f:spec":{".":{},"f:bulbs":{},"f:color":{}}}
@@ -204,43 +206,43 @@ async fn writes_of_the_server_are_its_own() {
     .assert_eq(&lines.join("\n"));
 }
 
-/// What is too large to be stored with its managers is stored without them; an apply, which is
-/// about them, is refused.
+/// An object that is too large with its managed fields is stored without them. An apply needs them
+/// and is rejected instead.
 #[tokio::test]
-async fn managers_go_when_an_object_is_too_large() {
+async fn drops_managed_fields_from_oversized_object() {
     const N_KEYS: usize = 20;
     let server = Server::start().await;
     let keys: Vec<String> = (0..N_KEYS).map(|n| format!("{n:050}")).collect();
-    // With its metadata it leaves a few hundred bytes, of which its managers take twice as many.
+    // This leaves a few hundred bytes after the metadata, and the managed fields need twice that.
     let large = "x".repeat(fp_store::VALUE_BYTES_MAX - 2_000);
     let rules = |text: &str| json!([{"verbs": ["get"], "apiGroups": [""], "resources": [text]}]);
     let config = |name: &str, text: &str| {
-        let notes: Object = keys.iter().map(|key| (key.clone(), json!("v"))).collect();
-        let metadata = json!({"name": name, "annotations": notes});
+        let annotations: Object = keys.iter().map(|key| (key.clone(), json!("v"))).collect();
+        let metadata = json!({"name": name, "annotations": annotations});
         let api_version = "rbac.authorization.k8s.io/v1";
         json!({"apiVersion": api_version, "kind": "ClusterRole", "metadata": metadata, "rules": rules(text)})
             .to_string()
     };
     let path = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
-    let ask = async |line: String, body: String| match server.send(&line, body).await.result {
+    let send = async |line: String, body: String| match server.send(&line, body).await.result {
         Ok(Response::Object { view, .. }) => {
             let object = object(&view);
             let managed = object.at(&["metadata", "managedFields"]).is_some();
             let n_bytes = object["rules"][0]["resources"][0].as_str().map_or(0, str::len);
             format!("{n_bytes} bytes, managed: {managed}")
         }
-        Ok(_) => panic!("{line} answers no object"),
+        Ok(_) => panic!("{line} did not return an object"),
         Err(status) => format!("{} {}", status.code, status.message),
     };
     let text = |n: usize, managed: bool| format!("{n} bytes, managed: {managed}");
-    assert_eq!(ask(format!("POST {path}"), config("a", "x")).await, text(1, true));
-    assert_eq!(ask(format!("POST {path}"), config("b", &large)).await, text(large.len(), false));
+    assert_eq!(send(format!("POST {path}"), config("a", "x")).await, text(1, true));
+    assert_eq!(send(format!("POST {path}"), config("b", &large)).await, text(large.len(), false));
     let patch = json!({"rules": rules(&large)}).to_string();
-    let patched = ask(format!("PATCH {path}/a merge"), patch).await;
+    let patched = send(format!("PATCH {path}/a merge"), patch).await;
     assert_eq!(patched, text(large.len(), false));
-    let applied = ask(format!("PATCH {path}/c?fieldManager=m apply"), config("c", &large)).await;
+    let applied = send(format!("PATCH {path}/c?fieldManager=m apply"), config("c", &large)).await;
     assert!(applied.starts_with("413 "), "{applied}");
-    // Nor does it help when there is too much besides.
+    // An object that is too large even without managed fields is rejected.
     let huge = "x".repeat(fp_store::VALUE_BYTES_MAX);
-    assert!(ask(format!("POST {path}"), config("d", &huge)).await.starts_with("413 "));
+    assert!(send(format!("POST {path}"), config("d", &huge)).await.starts_with("413 "));
 }

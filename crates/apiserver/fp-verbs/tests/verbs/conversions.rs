@@ -1,16 +1,15 @@
-//! Objects of two versions, which a webhook converts: `spec.watts` of v1, which is stored, is
-//! `spec.power` of v2.
+//! Webhook conversion between `spec.watts` in the storage version v1 and `spec.power` in v2.
 
 use std::sync::Arc;
 
 use expect_test::{Expect, expect};
 use fp_object::{Object, Value};
 use fp_store::memory::MemoryStore;
-use fp_verbs::outbound::{Outbound, Reply};
+use fp_verbs::webhook_client::{WebhookClient, WebhookResponse};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use crate::server::{Server, pull};
+use crate::server::{Server, read_events};
 
 const LAMPS: &str = "/apis/example.com/VERSION/namespaces/default/lamps";
 
@@ -39,11 +38,12 @@ fn crd() -> String {
     .to_string()
 }
 
-/// A webhook, and what it was asked: how many objects, for which version.
-fn webhook() -> (Outbound, Arc<Mutex<Vec<String>>>) {
-    let asked: Arc<Mutex<Vec<String>>> = Arc::default();
-    let log = asked.clone();
-    let outbound: Outbound = Arc::new(move |webhook, body| {
+/// Returns a fake webhook and a log of its calls, each with the object count and the target
+/// version.
+fn webhook() -> (WebhookClient, Arc<Mutex<Vec<String>>>) {
+    let calls: Arc<Mutex<Vec<String>>> = Arc::default();
+    let log = calls.clone();
+    let webhook_client: WebhookClient = Arc::new(move |webhook, body| {
         assert_eq!(webhook.url, "https://lamps.example");
         let review: Value = serde_json::from_slice(&body).expect("a review is JSON");
         let request = &review["request"];
@@ -57,14 +57,14 @@ fn webhook() -> (Outbound, Arc<Mutex<Vec<String>>>) {
         } else {
             json!({"status": "Success"})
         };
-        let answer = json!({
+        let response = json!({
             "apiVersion": review["apiVersion"], "kind": "ConversionReview",
             "response": {"uid": request["uid"], "result": result, "convertedObjects": converted},
         });
-        let body = answer.to_string().into();
-        Box::pin(async move { Ok(Reply { code: 200, body }) })
+        let body = response.to_string().into();
+        Box::pin(async move { Ok(WebhookResponse { code: 200, body }) })
     });
-    (outbound, asked)
+    (webhook_client, calls)
 }
 
 fn convert(mut object: Value, to: &str) -> Value {
@@ -81,27 +81,27 @@ fn convert(mut object: Value, to: &str) -> Value {
     object
 }
 
-struct World {
+struct TestEnv {
     server: Server,
-    asked: Arc<Mutex<Vec<String>>>,
+    calls: Arc<Mutex<Vec<String>>>,
 }
 
-impl World {
+impl TestEnv {
     async fn start() -> Self {
-        let (outbound, asked) = webhook();
-        let server = Server::start_with(MemoryStore::new(), &crd(), outbound).await;
-        server.ask("POST /api/v1/namespaces", r#"{"metadata":{"name":"default"}}"#).await;
-        Self { server, asked }
+        let (webhook_client, calls) = webhook();
+        let server = Server::start_with(MemoryStore::new(), &crd(), webhook_client).await;
+        server.request("POST /api/v1/namespaces", r#"{"metadata":{"name":"default"}}"#).await;
+        Self { server, calls }
     }
 
-    /// The answer, and what the webhook was asked for it.
+    /// Sends a request, and checks the response and the resulting webhook calls.
     async fn check(&self, line: &str, body: &str, want: Expect) {
-        self.asked.lock().clear();
+        self.calls.lock().clear();
         let line = line.replace("LAMPS", LAMPS);
         let (line, version) = line.rsplit_once(" in ").expect("a version");
-        let answer = self.server.ask(&line.replace("VERSION", version), body).await;
-        let asked = self.asked.lock().join(", ");
-        want.assert_eq(&format!("{answer}\n[{asked}]"));
+        let response = self.server.request(&line.replace("VERSION", version), body).await;
+        let calls = self.calls.lock().join(", ");
+        want.assert_eq(&format!("{response}\n[{calls}]"));
     }
 }
 
@@ -115,9 +115,9 @@ fn lamp(name: &str, version: &str, spec: Value) -> String {
 }
 
 #[tokio::test]
-async fn a_webhook_converts() {
-    let world = World::start().await;
-    let check = async |line: &str, body: &str, want: Expect| world.check(line, body, want).await;
+async fn converts_with_webhook() {
+    let env = TestEnv::start().await;
+    let check = async |line: &str, body: &str, want: Expect| env.check(line, body, want).await;
     check("POST LAMPS in v1", &lamp("a", "v1", json!({"watts": 40})), expect![[r#"
         201 {"apiVersion":"example.com/v1","kind":"Lamp","metadata":{"annotations":{"kcp.io/cluster":"root"},"creationTimestamp":"T","generation":1,"name":"a","namespace":"default","resourceVersion":"2","uid":"U"},"spec":{"watts":40}}
         []"#]]).await;
@@ -130,7 +130,7 @@ async fn a_webhook_converts() {
     check("GET LAMPS/a in v2", "", expect![[r#"
         200 {"apiVersion":"example.com/v2","kind":"Lamp","metadata":{"annotations":{"kcp.io/cluster":"root"},"creationTimestamp":"T","generation":1,"name":"a","namespace":"default","resourceVersion":"2","uid":"U"},"spec":{"power":"40W"}}
         [1 to example.com/v2]"#]]).await;
-    // A list is one review.
+    // A list is converted in a single call.
     check(
         "GET LAMPS in v2",
         "",
@@ -139,7 +139,7 @@ async fn a_webhook_converts() {
         [2 to example.com/v2]"#]],
     )
     .await;
-    // Fields are those of the version that is asked for; what a list has converted is kept.
+    // Field selectors refer to the requested version. The previous list has cached the conversions.
     check(
         "GET LAMPS?fieldSelector=spec.power%3D60W in v2",
         "",
@@ -187,26 +187,26 @@ async fn a_webhook_converts() {
 
 #[tokio::test]
 async fn watches_are_converted() {
-    let world = World::start().await;
+    let env = TestEnv::start().await;
     let path = LAMPS.replace("VERSION", "v2");
     let line = format!("GET {path}?watch=1&resourceVersion=0&fieldSelector=spec.power%3D60W");
-    let mut watch = world.server.watch(&line).await;
+    let mut watch = env.server.watch(&line).await;
     for (name, watts) in [("a", 40), ("b", 60)] {
         let body = lamp(name, "v1", json!({"watts": watts}));
-        world.server.ask(&format!("POST {}", LAMPS.replace("VERSION", "v1")), &body).await;
+        env.server.request(&format!("POST {}", LAMPS.replace("VERSION", "v1")), &body).await;
     }
     let patch = format!("PATCH {}/b merge", LAMPS.replace("VERSION", "v1"));
-    world.server.ask(&patch, r#"{"spec":{"watts":5}}"#).await;
+    env.server.request(&patch, r#"{"spec":{"watts":5}}"#).await;
     expect![[r#"
         ADDED default/b@3
         DELETED default/b@4"#]]
-    .assert_eq(&pull(&mut watch, 2).await);
+    .assert_eq(&read_events(&mut watch, 2).await);
 }
 
 #[tokio::test]
-async fn a_webhook_that_fails() {
-    let world = World::start().await;
-    let check = async |line: &str, body: &str, want: Expect| world.check(line, body, want).await;
+async fn reports_webhook_failure() {
+    let env = TestEnv::start().await;
+    let check = async |line: &str, body: &str, want: Expect| env.check(line, body, want).await;
     check(
         "POST LAMPS in v2",
         &lamp("broken", "v2", json!({"power": "1W"})),
@@ -215,7 +215,7 @@ async fn a_webhook_that_fails() {
         [1 to example.com/v1]"#]],
     )
     .await;
-    // In the version that is stored nobody is asked.
+    // Requests in the storage version do not call the webhook.
     check("POST LAMPS in v1", &lamp("broken", "v1", json!({"watts": 1})), expect![[r#"
         201 {"apiVersion":"example.com/v1","kind":"Lamp","metadata":{"annotations":{"kcp.io/cluster":"root"},"creationTimestamp":"T","generation":1,"name":"broken","namespace":"default","resourceVersion":"2","uid":"U"},"spec":{"watts":1}}
         []"#]]).await;

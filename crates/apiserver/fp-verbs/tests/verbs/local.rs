@@ -1,12 +1,12 @@
-//! The client for callers in the process.
+//! Tests for `LocalClient`.
 
 use expect_test::expect;
 use fp_base::{ClusterName, ClusterScope, Gvr};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
-use fp_schema::Sub;
-use fp_verbs::local::{At, Preconditions};
-use fp_verbs::write::delete::Gone;
+use fp_schema::Subresource;
+use fp_verbs::local::{ObjectRef, Preconditions};
+use fp_verbs::write::delete::DeleteOutcome;
 use serde_json::json;
 
 use crate::server::Server;
@@ -20,24 +20,28 @@ async fn writes_and_reads() {
     let server = Server::start().await;
     let (client, root) = (server.client(), ClusterName::root());
     let gvr = Gvr::new("", "v1", "configmaps");
-    let at = At { cluster: &root, gvr: &gvr, namespace: "default", name: "a" };
+    let object_ref = ObjectRef { cluster: &root, gvr: &gvr, namespace: "default", name: "a" };
     let body = object(
         json!({ "metadata": { "name": "a", "namespace": "default" }, "data": { "k": "v" } }),
     );
-    let made = client.create(&root, &gvr, body).await.expect("create");
-    client.merge(at, Sub::Main, &json!({ "data": { "n": "1" } })).await.expect("merge");
-    let stale = client.update(&root, &gvr, made).await.expect_err("the object has changed");
-    let changed = client.merge(at, Sub::Main, &json!({ "data": null })).await.expect("merge");
+    let created = client.create(&root, &gvr, body).await.expect("create");
+    client
+        .merge(object_ref, Subresource::Main, &json!({ "data": { "n": "1" } }))
+        .await
+        .expect("merge");
+    let stale = client.update(&root, &gvr, created).await.expect_err("the object has changed");
+    let changed =
+        client.merge(object_ref, Subresource::Main, &json!({ "data": null })).await.expect("merge");
     let listed = client.list(&ClusterScope::All, &gvr, None).await.expect("list").len();
     let wrong = Preconditions { uid: Some("x".into()), ..Preconditions::default() };
-    let refused = client.delete(at, wrong).await.err().expect("another uid");
-    let gone = client.delete(at, Preconditions::default()).await.expect("delete");
+    let error = client.delete(object_ref, wrong).await.err().expect("the uid does not match");
+    let outcome = client.delete(object_ref, Preconditions::default()).await.expect("delete");
     let lines = [
         format!("{} {}", stale.code, stale.message),
         format!("data={:?} listed={listed}", changed.get("data")),
-        refused.code.to_string(),
-        format!("removed={}", matches!(gone, Gone::Removed(_))),
-        client.get(at).await.expect_err("gone").message,
+        error.code.to_string(),
+        format!("removed={}", matches!(outcome, DeleteOutcome::Removed(_))),
+        client.get(object_ref).await.expect_err("gone").message,
     ];
     expect![[r#"
         409 Operation cannot be fulfilled on configmaps "a": the object has been modified; please apply your changes to the latest version and try again
@@ -48,7 +52,7 @@ async fn writes_and_reads() {
 }
 
 #[tokio::test]
-async fn main_part_and_status_are_written_at_once() {
+async fn updates_spec_and_status_in_one_write() {
     let server = Server::start().await;
     let (client, root) = (server.client(), ClusterName::root());
     let gvr = Gvr::new("example.com", "v1", "lamps");
@@ -59,22 +63,23 @@ async fn main_part_and_status_are_written_at_once() {
     }));
     let mut lamp = client.create(&root, &gvr, lamp).await.expect("create");
     let mut lines = Vec::new();
-    let mut say = |lamp: &Object| {
+    let mut record = |lamp: &Object| {
         let (revision, generation) = (lamp.resource_version(), lamp.generation());
         let (spec, status) = (lamp.get("spec"), lamp.get("status"));
         lines.push(format!("{revision} generation {generation} {spec:?} {status:?}"));
     };
-    say(&lamp);
+    record(&lamp);
     lamp.insert("status".into(), json!({ "lit": 2 }));
-    lamp = client.update_whole(&root, &gvr, lamp).await.expect("the status only");
-    say(&lamp);
+    lamp = client.update_with_status(&root, &gvr, lamp).await.expect("update only the status");
+    record(&lamp);
     lamp.insert("spec".into(), json!({ "color": "green" }));
     lamp.insert("status".into(), json!({ "lit": 3 }));
-    lamp = client.update_whole(&root, &gvr, lamp).await.expect("both");
-    say(&lamp);
+    lamp = client.update_with_status(&root, &gvr, lamp).await.expect("both");
+    record(&lamp);
     lamp.insert("status".into(), json!({ "lit": "no number" }));
-    let refused = client.update_whole(&root, &gvr, lamp).await.expect_err("a wrong status");
-    lines.push(refused.message);
+    let error =
+        client.update_with_status(&root, &gvr, lamp).await.expect_err("the status is invalid");
+    lines.push(error.message);
     expect![[r#"
         1 generation 1 Some(Object {"bulbs": Number(1), "color": String("red")}) Some(Object {"lit": Number(1)})
         2 generation 1 Some(Object {"bulbs": Number(1), "color": String("red")}) Some(Object {"lit": Number(2)})
@@ -83,18 +88,23 @@ async fn main_part_and_status_are_written_at_once() {
 }
 
 #[tokio::test]
-async fn a_writer_whose_epoch_is_over_writes_nothing() {
+async fn rejects_write_from_stale_epoch() {
     let server = Server::start().await;
     let (client, root) = (server.client(), ClusterName::root());
     let gvr = Gvr::new("", "v1", "configmaps");
-    let make = |name: &str| object(json!({ "metadata": { "name": name, "namespace": "default" } }));
-    let epoch = client.create(&root, &gvr, make("epoch")).await.expect("create");
+    let configmap =
+        |name: &str| object(json!({ "metadata": { "name": name, "namespace": "default" } }));
+    let epoch = client.create(&root, &gvr, configmap("epoch")).await.expect("create");
     let revision = fp_base::Revision(epoch.resource_version().parse().expect("a number"));
-    let at = At { cluster: &root, gvr: &gvr, namespace: "default", name: "epoch" };
-    let leader = client.while_unchanged(at, revision).expect("a built-in");
-    leader.create(&root, &gvr, make("a")).await.expect("the epoch holds");
-    client.merge(at, Sub::Main, &json!({ "data": { "leader": "other" } })).await.expect("merge");
-    let refused = leader.create(&root, &gvr, make("b")).await.expect_err("another leads");
+    let object_ref = ObjectRef { cluster: &root, gvr: &gvr, namespace: "default", name: "epoch" };
+    let leader = client.while_unchanged(object_ref, revision).expect("a built-in");
+    leader.create(&root, &gvr, configmap("a")).await.expect("the epoch is unchanged");
+    client
+        .merge(object_ref, Subresource::Main, &json!({ "data": { "leader": "other" } }))
+        .await
+        .expect("merge");
+    let error =
+        leader.create(&root, &gvr, configmap("b")).await.expect_err("the epoch has changed");
     expect![[r#"Operation cannot be fulfilled on configmaps "b": the writer's epoch is over"#]]
-        .assert_eq(&refused.message);
+        .assert_eq(&error.message);
 }

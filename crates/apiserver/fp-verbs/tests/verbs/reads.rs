@@ -1,4 +1,4 @@
-//! get and list.
+//! Tests for get and list.
 
 use expect_test::expect;
 use fp_verbs::read::list::List;
@@ -7,16 +7,16 @@ use fp_verbs::response::Response;
 use crate::server::{Server, show};
 use crate::{check, check_on};
 
-const THREE: &str = r#"
+const CREATE_THREE_CONFIGMAPS: &str = r#"
     POST /api/v1/namespaces/default/configmaps {"metadata":{"name":"a","labels":{"x":"1"}}}
     POST /api/v1/namespaces/default/configmaps {"metadata":{"name":"b","labels":{"x":"2"}}}
     POST /clusters/other/api/v1/namespaces/default/configmaps {"metadata":{"name":"c"}}
 "#;
 
 #[tokio::test]
-async fn lists_select() {
+async fn lists_apply_selectors() {
     let script = format!(
-        "{THREE}
+        "{CREATE_THREE_CONFIGMAPS}
         GET /api/v1/namespaces/default/configmaps
         GET /clusters/*/api/v1/configmaps
         GET /api/v1/configmaps?labelSelector=x%3D1
@@ -46,36 +46,40 @@ async fn lists_select() {
 }
 
 #[tokio::test]
-async fn pages() {
+async fn paginates_at_one_revision() {
     let server = Server::start().await;
-    check_on(&server, THREE, expect![[r#"
+    check_on(&server, CREATE_THREE_CONFIGMAPS, expect![[r#"
         201 {"apiVersion":"v1","kind":"ConfigMap","metadata":{"annotations":{"kcp.io/cluster":"root"},"creationTimestamp":"T","labels":{"x":"1"},"name":"a","namespace":"default","resourceVersion":"1","uid":"U"}}
         201 {"apiVersion":"v1","kind":"ConfigMap","metadata":{"annotations":{"kcp.io/cluster":"root"},"creationTimestamp":"T","labels":{"x":"2"},"name":"b","namespace":"default","resourceVersion":"2","uid":"U"}}
         201 {"apiVersion":"v1","kind":"ConfigMap","metadata":{"annotations":{"kcp.io/cluster":"other"},"creationTimestamp":"T","name":"c","namespace":"default","resourceVersion":"3","uid":"U"}}"#]]).await;
     let first = server.send("GET /api/v1/namespaces/default/configmaps?limit=1", "").await;
-    let Ok(Response::List(List { meta, .. })) = &first.result else { panic!("no list") };
-    let token = meta.continue_token.clone().expect("there is more");
+    let Ok(Response::List(List { meta, .. })) = &first.result else { panic!("expected a list") };
+    let token = meta.continue_token.clone().expect("there is another page");
     let rest = format!("GET /api/v1/namespaces/default/configmaps?limit=1&continue={token}");
     let other = format!(
         "GET /clusters/other/api/v1/namespaces/default/configmaps?limit=1&continue={token}"
     );
     let all = format!("GET /api/v1/configmaps?continue={token}&resourceVersion=1");
-    let mut lines = vec![show(first), server.ask(&rest, "").await];
-    server.ask("DELETE /api/v1/namespaces/default/configmaps/b", "").await;
-    server.ask("GET /api/v1/configmaps", "").await;
-    // The page is of the list's revision, whatever came since.
+    let mut lines = vec![show(first), server.request(&rest, "").await];
+    server.request("DELETE /api/v1/namespaces/default/configmaps/b", "").await;
+    server.request("GET /api/v1/configmaps", "").await;
+    // The page uses the list's revision and ignores later changes.
     lines.extend([
-        server.ask(&rest, "").await,
-        server.ask(&other, "").await,
-        server.ask(&all, "").await,
+        server.request(&rest, "").await,
+        server.request(&other, "").await,
+        server.request(&all, "").await,
     ]);
-    server.store.compact(server.store.head().await.expect("a head")).await.expect("compact");
+    server
+        .store
+        .compact(server.store.head().await.expect("read the head revision"))
+        .await
+        .expect("compact");
     let expired = server.send(&rest, "").await;
     let Err(status) = &expired.result else { panic!("not expired: {}", show(expired)) };
     let fresh = status.continue_token.clone().expect("a fresh token");
     lines.push(format!("{} {}", status.code, status.reason.as_str()));
     let again = format!("GET /api/v1/namespaces/default/configmaps?limit=1&continue={fresh}");
-    lines.push(server.ask(&again, "").await);
+    lines.push(server.request(&again, "").await);
     expect![[r#"
         200 [default/a@1] rv=3 more remaining=1
         200 [default/b@2] rv=3
@@ -90,7 +94,7 @@ async fn pages() {
 #[tokio::test]
 async fn collections_are_deleted_by_selection() {
     let script = format!(
-        "{THREE}
+        "{CREATE_THREE_CONFIGMAPS}
         DELETE /api/v1/namespaces/default/configmaps?labelSelector=x%3D1
         GET /clusters/*/api/v1/configmaps
         DELETE /api/v1/namespaces
@@ -134,7 +138,7 @@ async fn reviews() {
 }
 
 #[tokio::test]
-async fn events_of_both_groups_are_one() {
+async fn both_event_groups_share_storage() {
     check(
         r#"
         POST /apis/events.k8s.io/v1/namespaces/default/events {"metadata":{"name":"e"},"eventTime":"2026-01-01T00:00:00.000000Z","reportingController":"x.io/c","reportingInstance":"i","action":"Do","reason":"R","type":"Normal","regarding":{"kind":"ConfigMap","namespace":"default","name":"a"},"note":"hi"}

@@ -1,28 +1,28 @@
-//! A server for tests: the real backend over the in-memory store, the real built-ins and one CRD.
-//! A request is a line of text, an answer too.
+//! A test server with the real backend on an in-memory store, the real built-in resources and one
+//! CRD. Requests and responses are written as text.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use fp_admission::{Attributes as Write, Chain, Operation, Plugin};
+use fp_admission::{Attributes as AdmissionAttributes, Chain, Operation, Plugin};
 use fp_auth::{Attributes, Authorizer, PolicyRule, Rules, User, Verdict};
 use fp_base::url::{self, ClusterRef, Route};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Segment};
 use fp_object::meta::Meta;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_object::{Object, Value};
 use fp_registry::store::StoreBackend;
 use fp_schema::{Origin, ResourceInfo, crd};
-use fp_verbs::limits::memory::Memory;
-use fp_verbs::outbound::Outbound;
+use fp_verbs::limits::memory::MemoryLimiter;
 use fp_verbs::read::list::List;
 use fp_verbs::request::{Action, Media, Method, Request};
-use fp_verbs::response::{Response, WatchAnswer};
-use fp_verbs::view::{Content, View, WatchEvent};
+use fp_verbs::response::{Response, WatchResponse};
+use fp_verbs::view::{ObjectBody, ObjectView, WatchEvent};
+use fp_verbs::webhook_client::WebhookClient;
 use fp_verbs::{
-    Directory, LocalClient, Located, RequestContext, Resolved, Resolver, Surface, serve,
+    ClusterLocation, Directory, LocalClient, RequestContext, Resolution, Resolver, Surface, serve,
 };
 use futures_util::FutureExt;
 
@@ -30,7 +30,7 @@ pub const LAMPS: &str = include_str!("lamps.json");
 
 pub struct Server {
     pub surface: Surface,
-    pub gone: tokio::sync::watch::Sender<bool>,
+    pub cluster_deleted: tokio::sync::watch::Sender<bool>,
     pub store: Arc<dyn fp_store::Store>,
     pump: tokio::task::JoinHandle<()>,
 }
@@ -41,19 +41,19 @@ impl Drop for Server {
     }
 }
 
-struct Here {
-    /// Memory has learnt that the cluster `deleted` is being deleted.
-    knows_deletion: AtomicBool,
-    gone: tokio::sync::watch::Receiver<bool>,
+struct TestClusters {
+    /// Whether the informer has seen that the cluster named `deleted` is being deleted.
+    has_seen_deletion: AtomicBool,
+    cluster_deleted: tokio::sync::watch::Receiver<bool>,
     lamps: Arc<ResourceInfo>,
 }
 
-pub struct Answer {
+pub struct TestResponse {
     pub result: Result<Response, Status>,
     pub warnings: Vec<String>,
 }
 
-impl Directory for Here {
+impl Directory for TestClusters {
     fn workspace_resource(&self) -> Gvr {
         Gvr::new("tenancy.kcp.io", "v1alpha1", "workspaces")
     }
@@ -62,28 +62,32 @@ impl Directory for Here {
         Gvr::new("core.kcp.io", "v1alpha1", "logicalclusters")
     }
 
-    fn locate(&self, path: &ClusterPath) -> Located {
+    fn locate(&self, path: &ClusterPath) -> ClusterLocation {
         match path.as_name() {
-            Some(name) => Located::Cluster { name, inactive: false },
-            None => Located::Unknown,
+            Some(name) => ClusterLocation::Cluster { name, inactive: false },
+            None => ClusterLocation::Unknown,
         }
     }
 
-    fn ends(&self, _: &ClusterScope, _: &Gr) -> Option<tokio::sync::watch::Receiver<bool>> {
-        Some(self.gone.clone())
+    fn watch_stop_signal(
+        &self,
+        _: &ClusterScope,
+        _: &Gr,
+    ) -> Option<tokio::sync::watch::Receiver<bool>> {
+        Some(self.cluster_deleted.clone())
     }
 
     fn workspace_path(&self, _: &ClusterName) -> Option<String> {
         None
     }
 
-    fn accepts(&self, cluster: &ClusterName, _: &Gr) -> bool {
-        // It learns it after it has been asked for the first time.
-        cluster.as_str() != "deleted" || !self.knows_deletion.swap(true, Ordering::Relaxed)
+    fn allows_create(&self, cluster: &ClusterName, _: &Gr) -> bool {
+        // Simulate a race in which the deletion only becomes visible after the first check.
+        cluster.as_str() != "deleted" || !self.has_seen_deletion.swap(true, Ordering::Relaxed)
     }
 }
 
-impl Resolver for Here {
+impl Resolver for TestClusters {
     fn resolve(
         &self,
         _: &ClusterScope,
@@ -91,15 +95,15 @@ impl Resolver for Here {
         resource: &str,
         _: Option<&str>,
         _: bool,
-    ) -> Resolved {
+    ) -> Resolution {
         match (group, resource) {
-            ("example.com", "lamps") => Resolved::Found(self.lamps.clone()),
+            ("example.com", "lamps") => Resolution::Found(self.lamps.clone()),
             ("example.com", "away") => {
-                Resolved::Unavailable("away.example.com is currently unavailable".into())
+                Resolution::Unavailable("away.example.com is currently unavailable".into())
             }
             _ => fp_builtin::resource(group, resource)
                 .cloned()
-                .map_or(Resolved::Unknown, Resolved::Found),
+                .map_or(Resolution::Unknown, Resolution::Found),
         }
     }
 
@@ -111,7 +115,7 @@ impl Resolver for Here {
         0
     }
 
-    fn ends(
+    fn watch_stop_signal(
         &self,
         _: &ClusterScope,
         _: &ResourceInfo,
@@ -120,15 +124,19 @@ impl Resolver for Here {
     }
 }
 
-/// Masters may all; others may read, and those of `deleters` delete.
-struct Readers;
+/// Allows everything for `system:masters`, reads for everyone, and deletes for the `deleters`
+/// group.
+struct TestAuthorizer;
 
 #[async_trait]
-impl Authorizer for Readers {
-    async fn authorize(&self, asked: &Attributes<'_>) -> Verdict {
-        let deletes =
-            asked.verb == "delete" && asked.user.groups.iter().any(|g| &**g == "deleters");
-        if asked.user.is_master() || deletes || matches!(asked.verb, "get" | "list" | "watch") {
+impl Authorizer for TestAuthorizer {
+    async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
+        let deletes = attributes.verb == "delete"
+            && attributes.user.groups.iter().any(|g| &**g == "deleters");
+        if attributes.user.is_master()
+            || deletes
+            || matches!(attributes.verb, "get" | "list" | "watch")
+        {
             return Verdict::allow("access granted");
         }
         Verdict::no_opinion("access denied")
@@ -148,28 +156,38 @@ impl Authorizer for Readers {
     }
 }
 
-/// Refuses what is annotated so, and marks what it lets pass.
-struct Gate;
+/// Rejects objects with a `held` annotation, and sets an existing `gate` annotation to `passed` on
+/// create.
+struct TestPlugin;
 
 #[async_trait]
-impl Plugin for Gate {
+impl Plugin for TestPlugin {
     fn name(&self) -> &'static str {
         "Gate"
     }
 
-    async fn mutate(&self, write: &Write<'_>, object: &mut Object) -> Result<(), Status> {
+    async fn mutate(
+        &self,
+        write: &AdmissionAttributes<'_>,
+        object: &mut Object,
+    ) -> Result<(), Status> {
         if write.operation == Operation::Create && object.annotation("gate").is_some() {
             object.set_annotation("gate", "passed");
         }
         Ok(())
     }
 
-    async fn validate(&self, write: &Write<'_>, object: Option<&Object>) -> Result<(), Status> {
+    async fn validate(
+        &self,
+        write: &AdmissionAttributes<'_>,
+        object: Option<&Object>,
+    ) -> Result<(), Status> {
         let held = object.or(write.old).and_then(|o| o.annotation("held"));
         match held {
             Some(_) => {
                 let gr = &write.info.gr;
-                let about = About { group: &gr.group, resource: &gr.resource, name: write.name };
+                let about =
+                    StatusSubject { group: &gr.group, resource: &gr.resource, name: write.name };
                 Err(Status::forbidden(about, "it is held"))
             }
             None => Ok(()),
@@ -182,49 +200,50 @@ impl Server {
         Self::start_on(fp_store::memory::MemoryStore::new()).await
     }
 
-    /// A server that has read what the store holds, as after a restart.
+    /// Starts a server on an existing store, as after a restart.
     pub async fn start_on(store: Arc<dyn fp_store::Store>) -> Self {
-        let nobody: Outbound =
-            Arc::new(|_, _| Box::pin(async { Err("nobody is called".to_owned()) }));
-        Self::start_with(store, LAMPS, nobody).await
+        let no_webhook: WebhookClient =
+            Arc::new(|_, _| Box::pin(async { Err("unexpected webhook call".to_owned()) }));
+        Self::start_with(store, LAMPS, no_webhook).await
     }
 
-    /// A server of this CRD, which has the group and names of [`LAMPS`], and of its webhook.
+    /// Starts a server with a custom CRD and webhook. The CRD must have the same group and names as
+    /// [`LAMPS`].
     pub async fn start_with(
         store: Arc<dyn fp_store::Store>,
         crd: &str,
-        outbound: Outbound,
+        webhook_client: WebhookClient,
     ) -> Self {
         let crd = fp_object::json::decode(crd.as_bytes()).expect("the CRD is JSON").object;
         let origin = Origin::Crd { name: "lamps.example.com".into(), uid: "u".into() };
         let lamps =
-            crd::from_crd(&crd, Segment::CustomResources, origin).expect("the CRD is right");
+            crd::from_crd(&crd, Segment::CustomResources, origin).expect("the CRD is valid");
         let layout =
             fp_keyspace::Layout::new(fp_keyspace::PREFIX, fp_builtin::resources().iter().cloned());
         let informer = Arc::new(fp_informer::Informer::new());
         let backend = StoreBackend::new(store.clone(), informer, layout);
         let pump = backend.load().await.expect("an empty store loads");
-        let (gone, receiver) = tokio::sync::watch::channel(false);
-        let here = Arc::new(Here {
-            knows_deletion: AtomicBool::default(),
-            gone: receiver,
+        let (cluster_deleted, receiver) = tokio::sync::watch::channel(false);
+        let clusters = Arc::new(TestClusters {
+            has_seen_deletion: AtomicBool::default(),
+            cluster_deleted: receiver,
             lamps: Arc::new(lamps),
         });
         let surface = Surface {
-            directory: here.clone(),
-            resolver: here,
-            authorizer: Arc::new(Readers),
-            admission: Chain(vec![Arc::new(Gate)]),
+            directory: clusters.clone(),
+            resolver: clusters,
+            authorizer: Arc::new(TestAuthorizer),
+            admission: Chain(vec![Arc::new(TestPlugin)]),
             backend: Arc::new(backend),
-            outbound,
-            converted: Arc::default(),
-            writers: Arc::default(),
+            webhook_client,
+            conversion_cache: Arc::default(),
+            write_locks: Arc::default(),
             gate: None,
             auditor: None,
             usage: Arc::default(),
             pool: Arc::default(),
         };
-        Self { surface, gone, store, pump: tokio::spawn(pump.run()) }
+        Self { surface, cluster_deleted, store, pump: tokio::spawn(pump.run()) }
     }
 
     pub fn client(&self) -> LocalClient {
@@ -234,12 +253,13 @@ impl Server {
         )
     }
 
-    /// `POST /clusters/root/api/v1/... type` with a body; the type is `yaml`, `json-patch`, ...
-    pub async fn send(&self, line: &str, body: impl Into<Bytes>) -> Answer {
+    /// Sends a request written as `METHOD target [type]`, where the type is `yaml`, `json-patch`
+    /// and so on.
+    pub async fn send(&self, line: &str, body: impl Into<Bytes>) -> TestResponse {
         self.send_as("system:masters", line, body).await
     }
 
-    pub async fn send_as(&self, group: &str, line: &str, body: impl Into<Bytes>) -> Answer {
+    pub async fn send_as(&self, group: &str, line: &str, body: impl Into<Bytes>) -> TestResponse {
         let mut words = line.split_whitespace();
         let method = match words.next() {
             Some("GET") => Method::Get,
@@ -247,7 +267,7 @@ impl Server {
             Some("PUT") => Method::Put,
             Some("PATCH") => Method::Patch,
             Some("DELETE") => Method::Delete,
-            other => panic!("{other:?} is no method"),
+            other => panic!("unknown method: {other:?}"),
         };
         let target = url::parse(words.next().expect("a target")).expect("a canonical target");
         let media = words.next().map(|m| match m {
@@ -257,7 +277,7 @@ impl Server {
             "merge" => Media::MergePatch,
             "strategic" => Media::StrategicMergePatch,
             "apply" => Media::ApplyPatch,
-            other => panic!("{other} is no media type of these tests"),
+            other => panic!("unknown media type: {other}"),
         });
         let scope = match &target.cluster {
             ClusterRef::None => ClusterScope::One(ClusterName::root()),
@@ -265,12 +285,12 @@ impl Server {
             ClusterRef::Path(path) => ClusterScope::One(path.as_name().expect("a cluster's name")),
         };
         let Route::Resource(path) = url::route(&target.path) else {
-            panic!("{line} is no resource")
+            panic!("not a resource request: {line}")
         };
         let user = Arc::new(User::new("alice", &[group]));
         let query = url::query_pairs(target.query.as_deref().unwrap_or(""));
-        let share = Arc::<Memory>::default().share(&user);
-        let action = Action::of_resource(method, path, &query);
+        let reservation = Arc::<MemoryLimiter>::default().new_reservation(&user);
+        let action = Action::for_resource(method, path, &query);
         let mut context =
             RequestContext::new(String::new(), Arc::new(self.surface.clone()), action);
         context.cluster = Some(scope);
@@ -283,27 +303,27 @@ impl Server {
         };
         context.set_caller(user);
         let result = match context.authorize().await {
-            Ok(authorized) => serve(&mut context, &share, authorized).await,
+            Ok(authorized) => serve(&mut context, &reservation, authorized).await,
             Err(status) => Err(status),
         };
-        Answer { result, warnings: context.warnings.clone() }
+        TestResponse { result, warnings: context.warnings.clone() }
     }
 
-    /// The answer as text: code, warnings, body without what is random.
-    pub async fn ask(&self, line: &str, body: &str) -> String {
+    /// Sends a request and formats its status code, warnings and body, with random values masked.
+    pub async fn request(&self, line: &str, body: &str) -> String {
         show(self.send(line, body.to_owned()).await)
     }
 
-    pub async fn watch(&self, line: &str) -> WatchAnswer {
+    pub async fn watch(&self, line: &str) -> WatchResponse {
         match self.send(line, "").await {
-            Answer { result: Ok(Response::Watch(watch)), .. } => watch,
-            other => panic!("no watch: {}", show(other)),
+            TestResponse { result: Ok(Response::Watch(watch)), .. } => watch,
+            other => panic!("expected a watch, got: {}", show(other)),
         }
     }
 }
 
-/// Pulls until `n` events have come.
-pub async fn pull(watch: &mut WatchAnswer, n: usize) -> String {
+/// Reads from a watch until it has returned `n` events or ended.
+pub async fn read_events(watch: &mut WatchResponse, n: usize) -> String {
     let mut lines = Vec::new();
     while lines.len() < n {
         match watch.events.next().await {
@@ -319,9 +339,9 @@ pub async fn pull(watch: &mut WatchAnswer, n: usize) -> String {
 
 fn show_event(event: WatchEvent) -> String {
     match event {
-        WatchEvent::Added(view) => format!("ADDED {}", brief(&view)),
-        WatchEvent::Modified(view) => format!("MODIFIED {}", brief(&view)),
-        WatchEvent::Deleted(view) => format!("DELETED {}", brief(&view)),
+        WatchEvent::Added(view) => format!("ADDED {}", summarize(&view)),
+        WatchEvent::Modified(view) => format!("MODIFIED {}", summarize(&view)),
+        WatchEvent::Deleted(view) => format!("DELETED {}", summarize(&view)),
         WatchEvent::Bookmark { revision, initial_events_end } => {
             format!(
                 "BOOKMARK {revision}{}",
@@ -332,41 +352,47 @@ fn show_event(event: WatchEvent) -> String {
     }
 }
 
-pub fn object(view: &View) -> Object {
-    match &view.content {
-        Content::Entry(entry) => entry.object(),
-        Content::Object(object) => (**object).clone(),
+pub fn object(view: &ObjectView) -> Object {
+    match &view.body {
+        ObjectBody::Entry(entry) => entry.object(),
+        ObjectBody::Object(object) => (**object).clone(),
     }
 }
 
-fn brief(view: &View) -> String {
+fn summarize(view: &ObjectView) -> String {
     let object = object(view);
     format!("{}/{}@{}", object.namespace(), object.name(), object.resource_version())
 }
 
-pub fn show(answer: Answer) -> String {
-    let warnings = answer.warnings;
-    let response = match answer.result {
+pub fn show(outcome: TestResponse) -> String {
+    let warnings = outcome.warnings;
+    let response = match outcome.result {
         Ok(response) => response,
-        Err(status) => return refusal(&status, &warnings),
+        Err(status) => return format_error(&status, &warnings),
     };
     match response {
-        Response::Object { code, view } => text(code, &warnings, &stable(object(&view))),
-        Response::Plain { code, object, .. } => text(code, &warnings, &stable(object)),
-        Response::Success { code, status } => text(code, &warnings, &stable(status)),
+        Response::Object { code, view } => {
+            format_response(code, &warnings, &to_stable_json(object(&view)))
+        }
+        Response::Plain { code, object, .. } => {
+            format_response(code, &warnings, &to_stable_json(object))
+        }
+        Response::Success { code, status } => {
+            format_response(code, &warnings, &to_stable_json(status))
+        }
         Response::List(List { mut items, meta, .. }) => {
             let mut names = Vec::new();
             loop {
-                // The webhooks of these tests answer at once.
-                match items.next(usize::MAX).now_or_never().expect("nothing to wait for") {
-                    Ok(Some((views, _))) => names.extend(views.iter().map(brief)),
+                // The fake webhooks respond immediately.
+                match items.next(usize::MAX).now_or_never().expect("the future is ready") {
+                    Ok(Some((views, _))) => names.extend(views.iter().map(summarize)),
                     Ok(None) => break,
-                    Err(status) => return refusal(&status, &warnings),
+                    Err(status) => return format_error(&status, &warnings),
                 }
             }
             let more = if meta.continue_token.is_some() { " more" } else { "" };
             let remaining = meta.remaining.map(|n| format!(" remaining={n}")).unwrap_or_default();
-            text(
+            format_response(
                 200,
                 &warnings,
                 &format!("[{}] rv={}{more}{remaining}", names.join(" "), meta.resource_version),
@@ -376,13 +402,14 @@ pub fn show(answer: Answer) -> String {
     }
 }
 
-fn refusal(status: &Status, warnings: &[String]) -> String {
-    // What a refused patch made of the object holds its uid and time: cut there.
+fn format_error(status: &Status, warnings: &[String]) -> String {
+    // The error for a rejected patch quotes the object, so truncate it before the timestamp and
+    // uid.
     let message = status.message.split("\\\"creationTimestamp").next().unwrap_or("");
-    text(status.code, warnings, &format!("{} {message}", status.reason.as_str()))
+    format_response(status.code, warnings, &format!("{} {message}", status.reason.as_str()))
 }
 
-fn text(code: u16, warnings: &[String], body: &str) -> String {
+fn format_response(code: u16, warnings: &[String], body: &str) -> String {
     let mut out = code.to_string();
     for warning in warnings {
         out.push_str(&format!(" (warning: {warning})"));
@@ -390,13 +417,14 @@ fn text(code: u16, warnings: &[String], body: &str) -> String {
     format!("{out} {body}")
 }
 
-/// JSON without what differs from run to run, and without managed fields, which `applies` shows.
-fn stable(mut object: Object) -> String {
+/// Formats an object with nondeterministic values masked. Omits the managed fields, which `applies`
+/// tests.
+fn to_stable_json(mut object: Object) -> String {
     object.remove_at(&["metadata", "managedFields"]);
     for path in [&["metadata", "uid"][..], &["details", "uid"]] {
         if object.at(path).is_some() {
-            let (last, up) = path.split_last().expect("a path");
-            object.map_mut(up).insert((*last).into(), "U".into());
+            let (last, parent) = path.split_last().expect("a path");
+            object.map_mut(parent).insert((*last).into(), "U".into());
         }
     }
     for field in ["creationTimestamp", "deletionTimestamp"] {

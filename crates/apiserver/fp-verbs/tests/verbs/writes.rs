@@ -1,4 +1,4 @@
-//! create, update, patch, delete.
+//! Tests for create, update, patch and delete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use tokio::sync::Barrier;
 use crate::check;
 use crate::server::Server;
 
-/// Another server deletes a workspace, and this one does not know it yet.
+/// Another server is deleting the workspace, but this server has not seen that yet.
 #[tokio::test]
-async fn nothing_stays_behind_in_a_deleted_workspace() {
+async fn rolls_back_create_in_deleted_workspace() {
     check(
         r#"
         POST /clusters/deleted/api/v1/namespaces/default/configmaps {"metadata":{"name":"a"}}
@@ -86,7 +86,7 @@ async fn generated_names_and_dry_run() {
 }
 
 #[tokio::test]
-async fn fields_that_a_kind_does_not_know() {
+async fn validates_unknown_fields() {
     check(
         r#"
         POST /api/v1/namespaces/default/configmaps {"metadata":{"name":"a"},"shade":1,"data":{"k":"v","k":"w"}}
@@ -144,7 +144,7 @@ async fn custom_resource_status_scale_and_generation() {
 }
 
 #[tokio::test]
-async fn what_is_refused_is_not_warned_of() {
+async fn invalid_objects_get_no_warnings() {
     check(
         r#"
         POST /apis/example.com/v1/namespaces/default/lamps {"apiVersion":"example.com/v1","kind":"Lamp","metadata":{"name":"a","finalizers":["odd"]},"spec":{"color":"blue"}}
@@ -162,7 +162,7 @@ async fn what_is_refused_is_not_warned_of() {
 }
 
 #[tokio::test]
-async fn finalizers_hold_an_object() {
+async fn finalizers_delay_deletion() {
     check(
         r#"
         POST /apis/example.com/v1/namespaces/default/lamps {"apiVersion":"example.com/v1","kind":"Lamp","metadata":{"name":"a","finalizers":["example.com/x"]}}
@@ -204,7 +204,7 @@ async fn namespaces_terminate() {
 }
 
 #[tokio::test]
-async fn definitions_wait_for_their_objects() {
+async fn deleted_crd_gets_cleanup_finalizer() {
     let crd = crate::server::LAMPS.replace('\n', " ");
     check(
         &format!(
@@ -229,7 +229,7 @@ async fn yaml_and_protobuf_bodies() {
     let server = crate::server::Server::start().await;
     let target = "/api/v1/namespaces/default/configmaps";
     let yaml = server
-        .ask(&format!("POST {target} yaml"), "metadata:\n  name: yaml\ndata:\n  k: v\n")
+        .request(&format!("POST {target} yaml"), "metadata:\n  name: yaml\ndata:\n  k: v\n")
         .await;
     let message = &fp_builtin::tables::core::CONFIG_MAP;
     let object = fp_object::json::decode(br#"{"metadata":{"name":"p"},"data":{"k":"v"}}"#)
@@ -248,36 +248,36 @@ async fn yaml_and_protobuf_bodies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_patch_is_lost_among_many() {
+async fn concurrent_patches_are_not_lost() {
     let server = std::sync::Arc::new(crate::server::Server::start().await);
     let target = "/api/v1/namespaces/default/configmaps";
-    server.ask(&format!("POST {target}"), r#"{"metadata":{"name":"a"}}"#).await;
+    server.request(&format!("POST {target}"), r#"{"metadata":{"name":"a"}}"#).await;
     let writers: Vec<_> = (0..4)
         .map(|writer| {
             let server = server.clone();
             tokio::spawn(async move {
                 for n in 0..5 {
                     let body = format!(r#"{{"data":{{"k{writer}-{n}":"v"}}}}"#);
-                    let answer = server.ask(&format!("PATCH {target}/a merge"), &body).await;
-                    assert!(answer.starts_with("200"), "{answer}");
+                    let response = server.request(&format!("PATCH {target}/a merge"), &body).await;
+                    assert!(response.starts_with("200"), "{response}");
                 }
             })
         })
         .collect();
     for writer in writers {
-        writer.await.expect("a writer");
+        writer.await.expect("the writer does not panic");
     }
-    let answer = server.ask(&format!("GET {target}/a"), "").await;
-    assert_eq!(answer.matches(r#":"v""#).count(), 20, "{answer}");
+    let response = server.request(&format!("GET {target}/a"), "").await;
+    assert_eq!(response.matches(r#":"v""#).count(), 20, "{response}");
 }
 
-/// Lets deletes pass only when as many run at once.
-struct Together(Barrier);
+/// Blocks deletes until the expected number of them are running concurrently.
+struct DeleteBarrier(Barrier);
 
 #[async_trait::async_trait]
-impl Plugin for Together {
+impl Plugin for DeleteBarrier {
     fn name(&self) -> &'static str {
-        "Together"
+        "DeleteBarrier"
     }
 
     async fn validate(&self, write: &Attributes<'_>, _: Option<&Object>) -> Result<(), Status> {
@@ -289,18 +289,18 @@ impl Plugin for Together {
 }
 
 #[tokio::test]
-async fn a_collection_is_deleted_together() {
+async fn deletes_collection_concurrently() {
     const N_OBJECTS: usize = 16;
     let mut server = Server::start().await;
-    let place = "/api/v1/namespaces/default/configmaps";
+    let path = "/api/v1/namespaces/default/configmaps";
     for n in 0..N_OBJECTS {
         let body = format!(r#"{{"metadata":{{"name":"m{n:02}"}}}}"#);
-        server.ask(&format!("POST {place}"), &body).await;
+        server.request(&format!("POST {path}"), &body).await;
     }
-    server.surface.admission = Chain(vec![Arc::new(Together(Barrier::new(N_OBJECTS)))]);
-    let line = format!("DELETE {place}");
-    let deleted = tokio::time::timeout(Duration::from_secs(20), server.ask(&line, "")).await;
-    let deleted = deleted.expect("the deletes do not wait for each other");
+    server.surface.admission = Chain(vec![Arc::new(DeleteBarrier(Barrier::new(N_OBJECTS)))]);
+    let line = format!("DELETE {path}");
+    let deleted = tokio::time::timeout(Duration::from_secs(20), server.request(&line, "")).await;
+    let deleted = deleted.expect("the deletes run concurrently");
     assert!(deleted.starts_with("200 [default/m00@1 default/m01@2 "), "{deleted}");
-    assert_eq!(server.ask(&format!("GET {place}"), "").await, "200 [] rv=32");
+    assert_eq!(server.request(&format!("GET {path}"), "").await, "200 [] rv=32");
 }

@@ -1,11 +1,13 @@
-//! What must hold for every target, tried on random ones that are made of what confuses parsers.
+//! Property tests for the URL parser. The inputs are built from fragments that tend to confuse
+//! parsers.
 
 use proptest::prelude::*;
 
 use super::*;
 
-/// Pieces of targets: names, clusters, and everything that another parser could read differently.
-const PIECES: [&str; 52] = [
+/// Fragments of request targets, including anything that another parser might interpret
+/// differently.
+const FRAGMENTS: [&str; 52] = [
     "/",
     "/",
     "/",
@@ -61,15 +63,15 @@ const PIECES: [&str; 52] = [
 ];
 
 fn targets() -> impl Strategy<Value = String> {
-    let piece = proptest::sample::select(PIECES.as_slice());
+    let piece = proptest::sample::select(FRAGMENTS.as_slice());
     let pieces = proptest::collection::vec(piece, 0..14).prop_map(|p| p.concat());
-    let below = pieces.clone().prop_map(|p| format!("/clusters/{p}"));
-    let known = pieces.clone().prop_map(|p| format!("/clusters/root/{p}"));
-    prop_oneof![3 => pieces, 3 => below, 3 => known, 1 => ".{0,40}"]
+    let in_any_cluster = pieces.clone().prop_map(|p| format!("/clusters/{p}"));
+    let in_root = pieces.clone().prop_map(|p| format!("/clusters/root/{p}"));
+    prop_oneof![3 => pieces, 3 => in_any_cluster, 3 => in_root, 1 => ".{0,40}"]
 }
 
-/// The one way to write a target's path: only what must be is encoded.
-fn canonical(target: &Target) -> String {
+/// Formats a URL canonically, escaping only the bytes that require it.
+fn canonical(target: &RequestUrl) -> String {
     let prefix = match &target.cluster {
         ClusterRef::None => String::new(),
         ClusterRef::All => "/clusters/*".to_owned(),
@@ -84,7 +86,7 @@ fn canonical(target: &Target) -> String {
     format!("{prefix}{}{query}", path.collect::<String>())
 }
 
-/// A byte of the path written as an escape, which must change nothing.
+/// Percent-encodes one byte of the path. Returns `None` if that would change the URL's meaning.
 fn escape_one(target: &str, at: usize) -> Option<String> {
     let path = target.split('?').next().unwrap_or("");
     let at = at % path.len().max(1);
@@ -100,7 +102,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_is_parsed_is_canonical(target in targets()) {
+    fn parsed_path_is_canonical(target in targets()) {
         let Ok(parsed) = parse(&target) else { return Ok(()) };
         let path = &parsed.path;
         prop_assert!(path.starts_with('/'));
@@ -110,43 +112,41 @@ proptest! {
             prop_assert!(!segment.is_empty() || at + 1 == segments.len(), "{path}");
             prop_assert!(!segment.contains(['\\', '%', '\0', '\n', '\r', '\x7f']), "{path}");
         }
-        // Written again it is the same target, and says so about itself.
+        // The canonical form round-trips.
         let again = parse(&canonical(&parsed));
         prop_assert_eq!(again.as_ref(), Ok(&parsed), "{}", canonical(&parsed));
-        prop_assert_eq!(canonical(&again.expect("just compared")), canonical(&parsed));
+        prop_assert_eq!(canonical(&again.expect("checked above")), canonical(&parsed));
     }
 
-    /// Two writings of one target are one target: encoding a byte neither makes nor hides a
-    /// cluster, a slash or a dot segment.
+    /// Percent-encoding a byte neither creates nor hides a cluster, a slash or a dot segment.
     #[test]
     fn encoding_changes_nothing(target in targets(), at in any::<usize>()) {
         let Some(encoded) = escape_one(&target, at) else { return Ok(()) };
         match (parse(&target), parse(&encoded)) {
             (Ok(plain), Ok(other)) => prop_assert_eq!(plain, other, "{} {}", target, encoded),
             (Ok(_), Err(error)) => prop_assert!(false, "{encoded}: {error}"),
-            // A control character or backslash stays what it is, encoded or not.
-            (Err(_), Ok(other)) => prop_assert!(false, "{target} is refused, {encoded} is {other:?}"),
+            // Control characters and backslashes are rejected whether or not they are encoded.
+            (Err(_), Ok(other)) => prop_assert!(false, "{target} is rejected, but {encoded} parses as {other:?}"),
             (Err(_), Err(_)) => {}
         }
     }
 
-    /// A cluster that was parsed holds exactly what may stand in a storage key.
     #[test]
-    fn a_cluster_stays_in_its_segment(target in targets()) {
-        let Ok(Target { cluster: ClusterRef::Path(path), .. }) = parse(&target) else { return Ok(()) };
+    fn parsed_cluster_is_safe_in_storage_keys(target in targets()) {
+        let Ok(RequestUrl { cluster: ClusterRef::Path(path), .. }) = parse(&target) else { return Ok(()) };
         prop_assert!(!path.as_str().contains(['/', '%', '\\', '*', '\0']), "{path}");
         prop_assert!(path.segments().all(|s| !s.is_empty() && s != "." && s != ".."), "{path}");
         if let Some(name) = path.as_name() {
             prop_assert_eq!(crate::ClusterName::parse(name.as_str()), Ok(name));
         }
-        // Only a target that begins so has a cluster.
+        // Only a target that starts with a slash can have a cluster.
         let decoded = target.split('?').next().unwrap_or("").to_owned();
         prop_assert!(decoded.starts_with('/'), "{target}");
     }
 
-    /// The route is found in the decoded path alone, and its parts are segments of it.
+    /// The route depends only on the decoded path, and each of its parts is a segment of that path.
     #[test]
-    fn routes_are_made_of_segments(target in targets()) {
+    fn route_parts_are_path_segments(target in targets()) {
         let Ok(parsed) = parse(&target) else { return Ok(()) };
         let Route::Resource(found) = route(&parsed.path) else { return Ok(()) };
         let segments: Vec<&str> = parsed.path.split('/').collect();

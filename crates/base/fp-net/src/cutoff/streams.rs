@@ -1,27 +1,29 @@
-//! Recognises Python's `h2`, tracks its open streams, and filters out those after the cut.
+//! Detects Python's `h2`, tracks its open streams, and filters out streams opened after the cutoff.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::BytesMut;
 
-use crate::frame::{self, DATA, HEADERS, Header, Piece, RST_STREAM, SETTINGS, Splitter};
+use crate::frame::{self, DATA, FramePart, HEADERS, Header, RST_STREAM, SETTINGS, Splitter};
 use crate::limits;
 
-/// The ids in the first SETTINGS frame of httpx, and of plain `h2`. Other libraries send fewer, or
-/// sort them. The User-Agent header would not do, because programs set their own.
+/// The setting ids in the first SETTINGS frame from httpx and from plain `h2`. Other libraries send
+/// fewer settings or sort them. We cannot use the User-Agent header because applications override
+/// it.
 const PYTHON_SETTINGS: [&[u8]; 2] = [&[1, 2, 4, 5, 3, 6], &[1, 2, 4, 5, 8, 3, 6]];
 const SETTING_BYTES: usize = 6;
 
-/// When new streams are refused.
+/// Determines when to start refusing new streams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum CutoffMode {
     #[default]
     Never,
-    /// As soon as one begins while no other is open, so that it never waits for a watch.
+    /// Refuse a new stream only if no other stream is open, so that it never has to wait for a
+    /// watch.
     WhenIdle,
     Now,
-    /// Like `Now`, and the connection also closes if no new stream begins.
+    /// Like `Now`, but also close the connection without waiting for a new stream.
     Closing,
 }
 
@@ -29,22 +31,23 @@ pub(crate) enum Cut {
 enum Client {
     #[default]
     Unknown,
-    /// The payload of its first SETTINGS frame so far.
-    Introducing(Vec<u8>),
+    /// The first SETTINGS frame is being read. Holds the payload received so far.
+    ReadingSettings(Vec<u8>),
     Python,
-    /// Or another client whose first SETTINGS frame is empty, which then only waits a little longer.
+    /// Any client whose first SETTINGS frame is empty. A false positive only delays the GOAWAY
+    /// slightly.
     Node,
     Other,
 }
 
 #[derive(Default)]
 pub(crate) struct Streams {
-    pub cut: Cut,
+    pub mode: CutoffMode,
     client: Client,
     incoming: Splitter,
     outgoing: Splitter,
     /// The last stream that hyper has seen.
-    last: u32,
+    last_stream_id: u32,
     /// Streams whose response has not been written completely.
     open: BTreeSet<u32>,
     has_refused: bool,
@@ -52,13 +55,13 @@ pub(crate) struct Streams {
     is_dropping: bool,
     /// Refused streams whose body is incomplete, and how much of their window they have used.
     uploading: BTreeMap<u32, u32>,
-    /// How much of the connection's window refused streams have used.
+    /// The number of bytes of the connection window that refused streams have used.
     dropped_bytes: u32,
 }
 
 impl Streams {
     pub fn new() -> Self {
-        Self { incoming: Splitter::of_client(), ..Self::default() }
+        Self { incoming: Splitter::for_client(), ..Self::default() }
     }
 
     pub fn needs_cutoff(&self) -> bool {
@@ -76,7 +79,7 @@ impl Streams {
     /// Whether the GOAWAY is due. httpx does not read idle connections and would fail on a closed
     /// one, so we wait for its next request.
     pub fn is_finished(&self) -> bool {
-        let is_due = self.has_refused || self.cut == Cut::Closing;
+        let is_due = self.has_refused || self.mode == CutoffMode::Closing;
         is_due && self.open.is_empty() && self.outgoing.is_between_frames()
     }
 
@@ -85,20 +88,20 @@ impl Streams {
     }
 
     /// Reads bytes from the client, and appends those that hyper may see to `admitted`.
-    pub fn read(&mut self, mut bytes: &[u8], admitted: &mut BytesMut) -> io::Result<()> {
+    pub fn filter_incoming(&mut self, mut bytes: &[u8], admitted: &mut BytesMut) -> io::Result<()> {
         while !self.is_other_client()
             && let Some(piece) = self.incoming.next(&mut bytes)
         {
-            self.recognise(&piece);
+            self.detect_client(&piece);
             match piece {
-                Piece::Header(header) => {
+                FramePart::Header(header) => {
                     self.is_dropping = !self.admit(header);
                     if !self.is_dropping {
                         admitted.extend_from_slice(&header.to_bytes());
                     }
                 }
-                Piece::Payload(_) if self.is_dropping => {}
-                Piece::Payload(payload) => admitted.extend_from_slice(payload),
+                FramePart::Payload(_) if self.is_dropping => {}
+                FramePart::Payload(payload) => admitted.extend_from_slice(payload),
             }
         }
         admitted.extend_from_slice(bytes);
@@ -108,10 +111,10 @@ impl Streams {
         }
     }
 
-    /// Reads bytes that hyper has written.
-    pub fn wrote(&mut self, mut bytes: &[u8]) {
+    /// Tracks the frames that hyper has written.
+    pub fn on_write(&mut self, mut bytes: &[u8]) {
         while let Some(piece) = self.outgoing.next(&mut bytes) {
-            if let Piece::Header(header) = piece
+            if let FramePart::Header(header) = piece
                 && header.ends_stream()
             {
                 self.open.remove(&header.stream);
@@ -119,10 +122,10 @@ impl Streams {
         }
     }
 
-    /// The frames that let refused streams send the rest of their bodies.
+    /// Returns WINDOW_UPDATE frames that let refused streams send the rest of their bodies.
     ///
-    /// There is always at least one. The tasks of httpx take turns at reading, one read each, and a
-    /// task whose turn comes after the GOAWAY fails even if its response has arrived.
+    /// Always returns at least one frame. httpx tasks take turns reading, one read each, and a task
+    /// whose turn comes after the GOAWAY fails even if its response has arrived.
     pub fn window_updates(&mut self) -> Vec<u8> {
         self.dropped_bytes = self.dropped_bytes.max(1);
         let windows = self.uploading.iter_mut().chain([(&0, &mut self.dropped_bytes)]);
@@ -134,21 +137,21 @@ impl Streams {
 
     pub fn goaway(&self) -> Vec<u8> {
         const NO_ERROR: [u8; 4] = [0; 4];
-        frame::encode(frame::GOAWAY, 0, 0, &[self.last.to_be_bytes(), NO_ERROR].concat())
+        frame::encode(frame::GOAWAY, 0, 0, &[self.last_stream_id.to_be_bytes(), NO_ERROR].concat())
     }
 
-    fn recognise(&mut self, piece: &Piece<'_>) {
+    fn detect_client(&mut self, piece: &FramePart<'_>) {
         match (&mut self.client, piece) {
-            (Client::Unknown, Piece::Header(header)) => {
-                let fits =
+            (Client::Unknown, FramePart::Header(header)) => {
+                let has_python_len =
                     PYTHON_SETTINGS.iter().any(|ids| header.len == ids.len() * SETTING_BYTES);
-                self.client = match header.kind == SETTINGS && fits {
-                    true => Client::Introducing(Vec::new()),
+                self.client = match header.kind == SETTINGS && has_python_len {
+                    true => Client::ReadingSettings(Vec::new()),
                     false if header.len == 0 => Client::Node,
                     false => Client::Other,
                 };
             }
-            (Client::Introducing(settings), Piece::Payload(payload)) => {
+            (Client::ReadingSettings(settings), FramePart::Payload(payload)) => {
                 settings.extend_from_slice(payload);
                 if self.incoming.is_between_frames() {
                     let ids: Vec<u8> = settings.chunks_exact(SETTING_BYTES).map(|s| s[1]).collect();
@@ -162,21 +165,21 @@ impl Streams {
 
     /// Decides whether hyper sees a frame.
     fn admit(&mut self, header: Header) -> bool {
-        if header.stream <= self.last {
+        if header.stream <= self.last_stream_id {
             if header.kind == RST_STREAM {
                 self.open.remove(&header.stream);
             }
             return true;
         }
-        if header.kind == HEADERS && self.refuses() {
+        if header.kind == HEADERS && self.should_refuse() {
             self.has_refused = true;
             self.uploading.insert(header.stream, 0);
         } else if header.kind == HEADERS {
-            self.last = header.stream;
+            self.last_stream_id = header.stream;
             self.open.insert(header.stream);
         } else if header.kind == DATA {
-            let of_stream = self.uploading.get_mut(&header.stream);
-            for used in of_stream.into_iter().chain([&mut self.dropped_bytes]) {
+            let stream_used = self.uploading.get_mut(&header.stream);
+            for used in stream_used.into_iter().chain([&mut self.dropped_bytes]) {
                 *used = used.saturating_add(header.len as u32);
             }
         }
@@ -186,13 +189,13 @@ impl Streams {
         !self.has_refused
     }
 
-    fn refuses(&self) -> bool {
-        let is_cut = match self.cut {
-            Cut::Never => false,
-            Cut::WhenIdle => self.open.is_empty(),
-            Cut::Now | Cut::Closing => true,
+    fn should_refuse(&self) -> bool {
+        let is_cut = match self.mode {
+            CutoffMode::Never => false,
+            CutoffMode::WhenIdle => self.open.is_empty(),
+            CutoffMode::Now | CutoffMode::Closing => true,
         };
         // httpx does not retry after a GOAWAY that names stream 0, so the first one is served.
-        is_cut && self.last > 0
+        is_cut && self.last_stream_id > 0
     }
 }

@@ -1,6 +1,8 @@
-//! Which addresses may be called for a user: those of the internet, and networks that the operator
-//! has allowed. Everything else is the machine itself or its neighbours, which trust it: cloud
-//! providers, for example, serve the machine's credentials at a link-local address.
+//! Decides which addresses we may call on behalf of a user.
+//!
+//! Only public addresses and networks that the operator has allowed are permitted. All other
+//! addresses belong to this machine or to neighbours that trust it. Cloud providers, for example,
+//! serve the machine's credentials at a link-local address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
@@ -14,10 +16,9 @@ pub struct Network {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("is not a network such as 10.0.0.0/8 or fd00::/8")]
-pub struct NotANetwork;
+pub struct ParseNetworkError;
 
 impl Network {
-    /// The machine itself.
     pub const LOOPBACK: [Self; 2] = [v4([127, 0, 0, 0], 8), v6([0, 0, 0, 0, 0, 0, 0, 1], 128)];
 
     fn contains(&self, address: IpAddr) -> bool {
@@ -30,20 +31,20 @@ impl Network {
             }
             _ => return false,
         };
-        // Without a prefix there is nothing to compare, and the shift would overflow.
+        // A zero-length prefix matches everything and would overflow the shift.
         self.prefix_len == 0 || (network ^ address) >> (n_bits - u32::from(self.prefix_len)) == 0
     }
 }
 
 impl FromStr for Network {
-    type Err = NotANetwork;
+    type Err = ParseNetworkError;
 
-    fn from_str(text: &str) -> Result<Self, NotANetwork> {
-        let (address, prefix_len) = text.split_once('/').ok_or(NotANetwork)?;
-        let address: IpAddr = address.parse().map_err(|_| NotANetwork)?;
-        let prefix_len = prefix_len.parse().map_err(|_| NotANetwork)?;
+    fn from_str(text: &str) -> Result<Self, ParseNetworkError> {
+        let (address, prefix_len) = text.split_once('/').ok_or(ParseNetworkError)?;
+        let address: IpAddr = address.parse().map_err(|_| ParseNetworkError)?;
+        let prefix_len = prefix_len.parse().map_err(|_| ParseNetworkError)?;
         let n_bits = if address.is_ipv4() { 32 } else { 128 };
-        if prefix_len > n_bits { Err(NotANetwork) } else { Ok(Self { address, prefix_len }) }
+        if prefix_len > n_bits { Err(ParseNetworkError) } else { Ok(Self { address, prefix_len }) }
     }
 }
 
@@ -55,11 +56,11 @@ const fn v6([a, b, c, d, e, f, g, h]: [u16; 8], prefix_len: u8) -> Network {
     Network { address: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), prefix_len }
 }
 
-/// What is not on the internet, by IANA's registry of special-purpose addresses.
+/// The non-public IPv4 ranges, from IANA's special-purpose address registry.
 const INTERNAL_V4: [Network; 15] = [
     v4([0, 0, 0, 0], 8),
     v4([10, 0, 0, 0], 8),
-    // Carriers' NAT, also used by VPNs and inside of clouds.
+    // Carrier-grade NAT, also used by VPNs and cloud networks.
     v4([100, 64, 0, 0], 10),
     v4([127, 0, 0, 0], 8),
     v4([169, 254, 0, 0], 16),
@@ -76,28 +77,30 @@ const INTERNAL_V4: [Network; 15] = [
     v4([240, 0, 0, 0], 4),
 ];
 
-/// Only this part of IPv6 is on the internet ...
+/// The global unicast range. No other IPv6 addresses are public.
 const GLOBAL_V6: Network = v6([0x2000, 0, 0, 0, 0, 0, 0, 0], 3);
-/// ... but for protocols' own addresses (Teredo), examples, and 6to4, which holds an IPv4 address.
+/// The non-public parts of [`GLOBAL_V6`]: protocol assignments (including Teredo), documentation
+/// ranges, and 6to4, which embeds an IPv4 address.
 const INTERNAL_V6: [Network; 4] = [
     v6([0x2001, 0, 0, 0, 0, 0, 0, 0], 23),
     v6([0x2001, 0xdb8, 0, 0, 0, 0, 0, 0], 32),
     v6([0x2002, 0, 0, 0, 0, 0, 0, 0], 16),
     v6([0x3fff, 0, 0, 0, 0, 0, 0, 0], 20),
 ];
-/// NAT64: the last four bytes are the IPv4 address that is reached.
+/// The NAT64 prefix. The last four bytes of such an address are the IPv4 destination.
 const NAT64: Network = v6([0x64, 0xff9b, 0, 0, 0, 0, 0, 0], 96);
 
-/// Whether a user's webhook may be at this address. `allowed` are the operator's exceptions.
+/// Returns whether a user's webhook may use this address. `allowed` lists the operator's
+/// exceptions.
 pub fn is_allowed(address: IpAddr, allowed: &[Network]) -> bool {
     let address = match address.to_canonical() {
         IpAddr::V6(v6) if NAT64.contains(v6.into()) => {
-            let reached = Ipv4Addr::from_bits(v6.to_bits() as u32);
-            if reached.is_loopback() {
+            let destination = Ipv4Addr::from_bits(v6.to_bits() as u32);
+            if destination.is_loopback() {
                 // This is the gateway's loopback address, not ours.
                 return false;
             }
-            reached.into()
+            destination.into()
         }
         other => other,
     };
@@ -114,9 +117,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses() {
+    fn allows_only_public_and_listed_addresses() {
         let allowed: Vec<Network> = ["10.1.0.0/16", "fd00:1::/32", "192.168.1.1/32"]
-            .map(|text| text.parse().expect("a network"))
+            .map(|text| text.parse().expect("valid network"))
             .into();
         for (address, by_default, with_exceptions) in [
             ("8.8.8.8", true, true),
@@ -166,25 +169,25 @@ mod tests {
             ("fec0::1", false, false),
             ("ff02::1", false, false),
         ] {
-            let parsed: IpAddr = address.parse().expect("an address");
+            let parsed: IpAddr = address.parse().expect("valid address");
             let got = (is_allowed(parsed, &[]), is_allowed(parsed, &allowed));
             assert_eq!(got, (by_default, with_exceptions), "{address}");
         }
         for (address, want) in
             [("127.9.9.9", true), ("::1", true), ("64:ff9b::127.0.0.1", false), ("10.1.2.3", false)]
         {
-            let parsed = address.parse().expect("an address");
+            let parsed = address.parse().expect("valid address");
             assert_eq!(is_allowed(parsed, &Network::LOOPBACK), want, "{address}");
         }
     }
 
     #[test]
-    fn networks() {
-        let all: Network = "0.0.0.0/0".parse().expect("a network");
+    fn parses_networks() {
+        let all: Network = "0.0.0.0/0".parse().expect("valid network");
         assert!(is_allowed(Ipv4Addr::LOCALHOST.into(), &[all]));
         assert!(!is_allowed(Ipv6Addr::LOCALHOST.into(), &[all]));
         for text in ["10.0.0.0", "10.0.0.0/33", "::/129", "10.0.0/8", "a/8", "10.0.0.0/-1", ""] {
-            assert_eq!(text.parse::<Network>(), Err(NotANetwork), "{text}");
+            assert_eq!(text.parse::<Network>(), Err(ParseNetworkError), "{text}");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! A connection: look up, check, connect, shake hands.
+//! Opens outbound connections: resolves the host, checks the address, connects and performs the TLS
+//! handshake.
 
 use std::io::{self, ErrorKind};
 use std::pin::Pin;
@@ -18,9 +19,9 @@ use tower_service::Service;
 
 use super::address::{Network, is_allowed};
 
-/// To connect to one address, and to shake hands with it.
+/// The timeout for each step: the DNS lookup, a connection attempt and the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many addresses of one name are tried.
+/// The maximum number of addresses to try for a host name.
 const ADDRESSES_MAX: usize = 4;
 
 #[derive(Clone)]
@@ -54,7 +55,7 @@ impl Service<Uri> for Connector {
 }
 
 pin_project_lite::pin_project! {
-    /// A TLS connection, as hyper reads and writes it.
+    /// A TLS connection that implements hyper's I/O traits.
     pub struct Socket {
         #[pin]
         stream: TokioIo<TlsStream<TcpStream>>,
@@ -66,39 +67,44 @@ impl Socket {
         let host = uri.host().unwrap_or("").trim_matches(['[', ']']).to_owned();
         let port = uri.port_u16().unwrap_or(443);
         let tcp = connect(&host, port, allowed).await?;
-        // Calls are short and wait for their answers.
+        // Calls are short request-response exchanges, so Nagle's algorithm would only add latency.
         tcp.set_nodelay(true)?;
-        let invalid = |_| io::Error::new(ErrorKind::InvalidInput, "no valid host name");
+        let invalid = |_| io::Error::new(ErrorKind::InvalidInput, "invalid host name");
         let name = ServerName::try_from(host).map_err(invalid)?;
-        let stream = limited("TLS handshake", tls.connect(name, tcp)).await?;
+        let stream = with_timeout("TLS handshake", tls.connect(name, tcp)).await?;
         Ok(Self { stream: TokioIo::new(stream) })
     }
 }
 
 async fn connect(host: &str, port: u16, allowed: Option<&[Network]>) -> io::Result<TcpStream> {
-    let lookup = limited("lookup", tokio::net::lookup_host((host, port))).await;
+    let lookup = with_timeout("lookup", tokio::net::lookup_host((host, port))).await;
     let addresses = lookup.map_err(|e| io::Error::new(e.kind(), format!("lookup {host}: {e}")))?;
-    let mut last = None;
+    let mut last_error = None;
     for address in addresses.take(ADDRESSES_MAX) {
         if allowed.is_some_and(|allowed| !is_allowed(address.ip(), allowed)) {
             let why = format!("dial tcp {address}: this address may not be called");
-            last = Some(io::Error::new(ErrorKind::PermissionDenied, why));
+            last_error = Some(io::Error::new(ErrorKind::PermissionDenied, why));
             continue;
         }
-        match limited("connect", TcpStream::connect(address)).await {
+        match with_timeout("connect", TcpStream::connect(address)).await {
             Ok(stream) => return Ok(stream),
-            Err(e) => last = Some(io::Error::new(e.kind(), format!("dial tcp {address}: {e}"))),
+            Err(e) => {
+                last_error = Some(io::Error::new(e.kind(), format!("dial tcp {address}: {e}")))
+            }
         }
     }
-    Err(last.unwrap_or_else(|| {
+    Err(last_error.unwrap_or_else(|| {
         io::Error::new(ErrorKind::NotFound, format!("lookup {host}: no such host"))
     }))
 }
 
-async fn limited<T>(what: &str, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_timeout<T>(
+    step_name: &str,
+    step: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
     match tokio::time::timeout(CONNECT_TIMEOUT, step).await {
-        Ok(done) => done,
-        Err(_) => Err(io::Error::new(ErrorKind::TimedOut, format!("{what}: i/o timeout"))),
+        Ok(result) => result,
+        Err(_) => Err(io::Error::new(ErrorKind::TimedOut, format!("{step_name}: i/o timeout"))),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Whom a call trusts: the authorities of a bundle, or the machine's.
+//! Builds TLS client configurations that trust either a CA bundle or the system roots.
 
 use std::sync::{Arc, OnceLock};
 
@@ -12,21 +12,25 @@ use rustls::{
 };
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::tls::PemPair;
+use crate::tls::CertAndKey;
 
-/// The TLS of calls that trust `ca_bundle` (PEM), or the machine's authorities when it is empty.
-pub fn client_config(ca_bundle: &[u8], identity: Option<&PemPair>) -> Result<ClientConfig, String> {
+/// Builds a configuration that trusts the PEM-encoded `ca_bundle`, or the system roots if it is
+/// empty.
+pub fn client_config(
+    ca_bundle: &[u8],
+    identity: Option<&CertAndKey>,
+) -> Result<ClientConfig, String> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()
         .map_err(|e| e.to_string())?;
     let config = if ca_bundle.is_empty() {
-        config.with_root_certificates(system())
+        config.with_root_certificates(system_roots())
     } else {
-        let (roots, named) = store(ca_bundle)?;
-        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
-        let chains = chains.build().map_err(|e| e.to_string())?;
-        let verifier = Arc::new(Named { named, chains });
+        let (roots, trusted) = parse_bundle(ca_bundle)?;
+        let chain_verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
+        let chain_verifier = chain_verifier.build().map_err(|e| e.to_string())?;
+        let verifier = Arc::new(BundleVerifier { trusted, chain_verifier });
         config.dangerous().with_custom_certificate_verifier(verifier)
     };
     let mut config = match identity {
@@ -43,16 +47,17 @@ pub fn client_config(ca_bundle: &[u8], identity: Option<&PemPair>) -> Result<Cli
     Ok(config)
 }
 
-/// Certificates that a user has named: one of them may be the server's own. Go takes that for a
-/// chain of one, and webhooks that sign their certificate themselves rely on it; webpki would
-/// refuse a server that is an authority too.
+/// A verifier that also accepts a server certificate that appears in the CA bundle itself.
+///
+/// Go treats this as a chain of length one, and webhooks with self-signed certificates rely on it.
+/// webpki alone would reject a server certificate that is also a CA.
 #[derive(Debug)]
-struct Named {
-    named: Vec<CertificateDer<'static>>,
-    chains: Arc<WebPkiServerVerifier>,
+struct BundleVerifier {
+    trusted: Vec<CertificateDer<'static>>,
+    chain_verifier: Arc<WebPkiServerVerifier>,
 }
 
-impl ServerCertVerifier for Named {
+impl ServerCertVerifier for BundleVerifier {
     fn verify_server_cert(
         &self,
         server: &CertificateDer<'_>,
@@ -61,8 +66,8 @@ impl ServerCertVerifier for Named {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if !self.named.iter().any(|named| named.as_ref() == server.as_ref()) {
-            return self.chains.verify_server_cert(server, intermediates, name, ocsp, now);
+        if !self.trusted.iter().any(|trusted| trusted.as_ref() == server.as_ref()) {
+            return self.chain_verifier.verify_server_cert(server, intermediates, name, ocsp, now);
         }
         verify_server_name(&ParsedCertificate::try_from(server)?, name)?;
         let (_, parsed) = X509Certificate::from_der(server)
@@ -84,7 +89,7 @@ impl ServerCertVerifier for Named {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chains.verify_tls12_signature(message, cert, signed)
+        self.chain_verifier.verify_tls12_signature(message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -93,34 +98,34 @@ impl ServerCertVerifier for Named {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        self.chains.verify_tls13_signature(message, cert, signed)
+        self.chain_verifier.verify_tls13_signature(message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
+        self.chain_verifier.supported_verify_schemes()
     }
 }
 
-type Authorities = (RootCertStore, Vec<CertificateDer<'static>>);
+type ParsedBundle = (RootCertStore, Vec<CertificateDer<'static>>);
 
-/// The certificates of a bundle, as authorities and as they are.
-fn store(pem: &[u8]) -> Result<Authorities, String> {
+/// Parses a PEM bundle into a root store and the raw certificates.
+fn parse_bundle(pem: &[u8]) -> Result<ParsedBundle, String> {
     let mut roots = RootCertStore::empty();
-    let mut named = Vec::new();
+    let mut trusted = Vec::new();
     for certificate in CertificateDer::pem_slice_iter(pem) {
         let certificate = certificate.map_err(|e| e.to_string())?;
-        // What cannot be an authority may still be the server itself.
+        // A certificate that is not a valid CA may still be the server's own certificate.
         let _ = roots.add(certificate.clone());
-        named.push(certificate);
+        trusted.push(certificate);
     }
     if roots.is_empty() {
         return Err("no valid certificate authority data seen".to_owned());
     }
-    Ok((roots, named))
+    Ok((roots, trusted))
 }
 
-/// Read once: a machine that changes its authorities restarts its servers.
-fn system() -> Arc<RootCertStore> {
+/// Returns the system roots. They are loaded once, so changing them requires a restart.
+fn system_roots() -> Arc<RootCertStore> {
     static SYSTEM: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let read = || {
         let mut roots = RootCertStore::empty();

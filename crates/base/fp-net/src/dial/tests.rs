@@ -1,4 +1,4 @@
-//! Calls to servers on 127.0.0.1, each with a certificate of its own.
+//! Tests the dialer against local TLS servers.
 
 use std::net::SocketAddr;
 
@@ -14,25 +14,25 @@ use tokio_rustls::TlsAcceptor;
 
 use super::*;
 
-/// How the server proves who it is.
-enum Proof {
-    /// By a certificate that an authority has signed.
-    Signed,
-    /// By its own, which is an authority too.
-    Itself,
+/// The type of certificate that a test server presents.
+enum CertKind {
+    CaSigned,
+    /// A self-signed certificate that is also a CA.
+    SelfSigned,
 }
 
-/// Answers with `code` and a body of `n_bytes`; its PEM authority, and where it listens.
-async fn serve(name: &str, proof: Proof, code: u16, n_bytes: usize) -> (String, SocketAddr) {
+/// Starts a server that responds with `code` and a body of `n_bytes`, or echoes the request if
+/// `n_bytes` is 0. Returns its CA in PEM format and its address.
+async fn serve(name: &str, cert_kind: CertKind, code: u16, n_bytes: usize) -> (String, SocketAddr) {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-    let (pem, der): (String, CertificateDer<'static>) = match proof {
-        Proof::Itself => {
+    let (pem, der): (String, CertificateDer<'static>) = match cert_kind {
+        CertKind::SelfSigned => {
             params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
             let cert = params.self_signed(&key).unwrap();
             (cert.pem(), cert.der().clone())
         }
-        Proof::Signed => {
+        CertKind::CaSigned => {
             let ca_key = KeyPair::generate().unwrap();
             let mut ca = CertificateParams::new(vec![]).unwrap();
             ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -51,24 +51,24 @@ async fn serve(name: &str, proof: Proof, code: u16, n_bytes: usize) -> (String, 
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let at = listener.local_addr().unwrap();
+    let addr = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((tcp, _)) = listener.accept().await {
             let Ok(stream) = acceptor.accept(tcp).await else { continue };
-            let answer = service_fn(move |request: Request<Incoming>| async move {
+            let service = service_fn(move |request: Request<Incoming>| async move {
                 let echo = request.into_body().collect().await.unwrap().to_bytes();
                 let body = if n_bytes == 0 { echo } else { vec![b'x'; n_bytes].into() };
                 let response = Response::builder().status(code).header("location", "/elsewhere");
                 Ok::<_, std::convert::Infallible>(response.body(Full::new(body)).unwrap())
             });
             let http = hyper::server::conn::http1::Builder::new();
-            let _ = http.serve_connection(TokioIo::new(stream), answer).await;
+            let _ = http.serve_connection(TokioIo::new(stream), service).await;
         }
     });
-    (pem, at)
+    (pem, addr)
 }
 
-/// A dialer for the servers here.
+/// Creates a dialer that may call loopback addresses.
 fn dialer() -> Dialer {
     Dialer::new(Network::LOOPBACK.into())
 }
@@ -76,45 +76,46 @@ fn dialer() -> Dialer {
 async fn call(url: &str, ca_bundle: &str) -> String {
     let timeout = Duration::from_secs(20);
     let body = Bytes::from_static(b"hello");
-    let post = Post { url, ca_bundle: ca_bundle.as_bytes(), body, timeout };
+    let post = PostRequest { url, ca_bundle: ca_bundle.as_bytes(), body, timeout };
     match dialer().post(post).await {
-        Ok(Answer { code, body }) => format!("{code} {}", String::from_utf8_lossy(&body)),
+        Ok(PostResponse { code, body }) => format!("{code} {}", String::from_utf8_lossy(&body)),
         Err(error) => format!("error: {error}"),
     }
 }
 
 #[tokio::test]
-async fn who_is_trusted() {
-    let (ca, at) = serve("localhost", Proof::Signed, 200, 0).await;
-    let url = format!("https://localhost:{}/convert", at.port());
+async fn verifies_server_certificate() {
+    let (ca, addr) = serve("localhost", CertKind::CaSigned, 200, 0).await;
+    let url = format!("https://localhost:{}/convert", addr.port());
     assert_eq!(call(&url, &ca).await, "200 hello");
-    let (other, _) = serve("localhost", Proof::Signed, 200, 0).await;
-    let refused = call(&url, &other).await;
-    assert!(refused.contains("invalid peer certificate"), "{refused}");
-    let unnamed = call(&format!("https://127.0.0.1:{}", at.port()), &ca).await;
-    assert!(unnamed.contains("not valid for name"), "{unnamed}");
+    let (other, _) = serve("localhost", CertKind::CaSigned, 200, 0).await;
+    let wrong_ca = call(&url, &other).await;
+    assert!(wrong_ca.contains("invalid peer certificate"), "{wrong_ca}");
+    let wrong_name = call(&format!("https://127.0.0.1:{}", addr.port()), &ca).await;
+    assert!(wrong_name.contains("not valid for name"), "{wrong_name}");
 
-    let (own, at) = serve("localhost", Proof::Itself, 200, 0).await;
-    let url = format!("https://localhost:{}", at.port());
-    assert_eq!(call(&url, &own).await, "200 hello");
-    let by_address = call(&format!("https://127.0.0.1:{}", at.port()), &own).await;
+    let (self_signed, addr) = serve("localhost", CertKind::SelfSigned, 200, 0).await;
+    let url = format!("https://localhost:{}", addr.port());
+    assert_eq!(call(&url, &self_signed).await, "200 hello");
+    let by_address = call(&format!("https://127.0.0.1:{}", addr.port()), &self_signed).await;
     assert!(by_address.contains("not valid for name"), "{by_address}");
 }
 
 #[tokio::test]
-async fn what_is_not_followed_or_read() {
-    let (ca, at) = serve("localhost", Proof::Signed, 302, 0).await;
-    assert_eq!(call(&format!("https://localhost:{}", at.port()), &ca).await, "302 hello");
-    let (ca, at) = serve("localhost", Proof::Signed, 200, ANSWER_BYTES_LEAST + 1).await;
-    let url = format!("https://localhost:{}", at.port());
+async fn ignores_redirects_and_limits_response_size() {
+    let (ca, addr) = serve("localhost", CertKind::CaSigned, 302, 0).await;
+    assert_eq!(call(&format!("https://localhost:{}", addr.port()), &ca).await, "302 hello");
+    let (ca, addr) =
+        serve("localhost", CertKind::CaSigned, 200, RESPONSE_LIMIT_BYTES_MIN + 1).await;
+    let url = format!("https://localhost:{}", addr.port());
     assert_eq!(
         call(&url, &ca).await,
-        format!("error: read the answer of {url}: length limit exceeded")
+        format!("error: cannot read the response from {url}: length limit exceeded")
     );
 }
 
 #[tokio::test]
-async fn what_cannot_be_called() {
+async fn rejects_forbidden_urls_and_invalid_ca() {
     for (url, want) in [
         ("http://localhost/", "error: the URL \"http://localhost/\" cannot be called"),
         ("https:///x", "error: the URL \"https:///x\" cannot be called"),
@@ -129,46 +130,50 @@ async fn what_cannot_be_called() {
     ] {
         assert_eq!(call(url, "").await, want);
     }
-    let post = Post {
+    let post = PostRequest {
         url: "https://localhost:1",
         ca_bundle: b"no PEM",
         body: Bytes::new(),
         timeout: IDLE_TIMEOUT,
     };
-    let error = dialer().post(post).await.err().expect("a refusal").to_string();
+    let error = dialer().post(post).await.err().expect("call should fail").to_string();
     assert_eq!(error, "unable to load root certificates: no valid certificate authority data seen");
 }
 
 #[tokio::test]
-async fn silence_ends() {
+async fn times_out_on_silent_server() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
-    let post =
-        Post { url: &url, ca_bundle: b"", body: Bytes::new(), timeout: Duration::from_millis(50) };
-    let error = dialer().post(post).await.err().expect("no answer").to_string();
-    assert_eq!(error, format!("call {url}: no answer within 0 s"));
+    let post = PostRequest {
+        url: &url,
+        ca_bundle: b"",
+        body: Bytes::new(),
+        timeout: Duration::from_millis(50),
+    };
+    let error = dialer().post(post).await.err().expect("call should time out").to_string();
+    assert_eq!(error, format!("call {url}: no response within 0 s"));
 }
 
-/// Whether a port is open cannot be told from what the user learns.
+/// The user-facing error must not reveal whether a port is open.
 #[tokio::test]
 async fn users_learn_only_that_a_call_failed() {
     let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (_, foreign) = serve("secret.internal", Proof::Signed, 200, 0).await;
-    let at = |port| format!("https://127.0.0.1:{port}/");
+    let (_, untrusted) = serve("secret.internal", CertKind::CaSigned, 200, 0).await;
+    let url_for = |port| format!("https://127.0.0.1:{port}/");
     let closed = {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         listener.local_addr().unwrap().port()
     };
     for (dialer, port) in [
-        (Dialer::new(Vec::new()), foreign.port()),
-        (dialer(), foreign.port()),
+        (Dialer::new(Vec::new()), untrusted.port()),
+        (dialer(), untrusted.port()),
         (dialer(), open.local_addr().unwrap().port()),
         (dialer(), closed),
     ] {
-        let url = at(port);
+        let url = url_for(port);
         let timeout = Duration::from_millis(500);
-        let post = Post { url: &url, ca_bundle: b"", body: Bytes::new(), timeout };
-        let error = dialer.post(post).await.err().expect("a failure");
+        let post = PostRequest { url: &url, ca_bundle: b"", body: Bytes::new(), timeout };
+        let error = dialer.post(post).await.err().expect("call should fail");
         let want = format!("call {url}: failed; the reason is in the server's log");
         assert_eq!(error.for_user(), want, "{error}");
     }

@@ -1,4 +1,4 @@
-//! The listener with real sockets on 127.0.0.1, a rustls client and hyper's client.
+//! Tests the server over real loopback sockets, with rustls and hyper as the client.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -17,7 +17,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio_rustls::TlsConnector;
 
 use super::*;
-use crate::tls::{PemPair, TlsOptions};
+use crate::tls::{CertAndKey, TlsOptions};
 use crate::{BindOptions, Error};
 
 struct Ca {
@@ -49,15 +49,15 @@ fn leaf(
 }
 
 fn options(server: &Ca, clients: Option<&Ca>) -> TlsOptions {
-    let pair = |name| {
+    let cert_and_key = |name| {
         let (_, key, chain) = leaf(server, name, ExtendedKeyUsagePurpose::ServerAuth);
-        PemPair { chain: chain.into_bytes(), key: key.serialize_pem().into_bytes() }
+        CertAndKey { chain: chain.into_bytes(), key: key.serialize_pem().into_bytes() }
     };
     TlsOptions {
-        default: pair("localhost"),
+        default: cert_and_key("localhost"),
         sni: vec![
-            (vec![], pair("other.example")),
-            (vec!["*.wild.example".into()], pair("a.wild.example")),
+            (vec![], cert_and_key("other.example")),
+            (vec!["*.wild.example".into()], cert_and_key("a.wild.example")),
         ],
         client_ca: clients.map(|c| c.pem.clone().into_bytes()),
         min_version: String::new(),
@@ -71,12 +71,12 @@ fn listen() -> Listener {
     Listener::bind("127.0.0.1:0".parse().unwrap(), BindOptions::default()).unwrap()
 }
 
-/// Answers with what the handler sees of the client certificate.
-async fn who(_request: Request<Incoming>, peer: Arc<Peer>) -> Response<Full<Bytes>> {
+/// Responds with the verification result for the client certificate.
+async fn report_client_cert(_request: Request<Incoming>, peer: Arc<Peer>) -> Response<Full<Bytes>> {
     let text = match peer.cert.trusted() {
         Ok(None) => "none",
         Ok(Some(_)) => "verified",
-        Err(_) => "refused",
+        Err(_) => "rejected",
     };
     Response::new(Full::new(Bytes::from_static(text.as_bytes())))
 }
@@ -132,19 +132,19 @@ async fn get(
 
 #[tokio::test]
 async fn client_certificates_and_protocols() {
-    let (server, clients, stranger) = (ca("server"), ca("clients"), ca("stranger"));
+    let (server, clients, untrusted) = (ca("server"), ca("clients"), ca("stranger"));
     let tls = Arc::new(Tls::new(&options(&server, Some(&clients))).unwrap());
     let listener = listen();
     let addr = listener.addr();
-    let serving = serve(listener, tls, 0, who);
+    let serving = serve(listener, tls, 0, report_client_cert);
     let good = leaf(&clients, "alice", ExtendedKeyUsagePurpose::ClientAuth);
-    let bad = leaf(&stranger, "mallory", ExtendedKeyUsagePurpose::ClientAuth);
+    let bad = leaf(&untrusted, "mallory", ExtendedKeyUsagePurpose::ClientAuth);
     let wrong_usage = leaf(&clients, "server", ExtendedKeyUsagePurpose::ServerAuth);
     for (cert, want) in [
         (None, "none"),
         (Some(&good), "verified"),
-        (Some(&bad), "refused"),
-        (Some(&wrong_usage), "refused"),
+        (Some(&bad), "rejected"),
+        (Some(&wrong_usage), "rejected"),
     ] {
         for (alpn, version) in
             [(b"h2".as_slice(), http::Version::HTTP_2), (b"http/1.1", http::Version::HTTP_11)]
@@ -154,17 +154,18 @@ async fn client_certificates_and_protocols() {
             assert_eq!(get(stream, "/x").await, (version, 200, want.to_owned()));
         }
     }
-    assert_eq!(serving.drain(Duration::from_secs(5)).await, Drained { n_cut: 0 });
+    assert_eq!(serving.drain(Duration::from_secs(5)).await, DrainOutcome { n_aborted: 0 });
 }
 
 #[tokio::test]
-async fn names_choose_the_certificate_and_a_swap_counts_for_new_connections() {
+async fn selects_certificate_by_sni_and_reloads_it() {
     let (server, next) = (ca("server"), ca("next"));
     let tls = Arc::new(Tls::new(&options(&server, None)).unwrap());
     let listener = listen();
     let addr = listener.addr();
-    let _serving = serve(listener, tls.clone(), 0, who);
-    // The client checks the name, so a connection proves the choice.
+    let _serving = serve(listener, tls.clone(), 0, report_client_cert);
+    // The client verifies the name, so a successful request proves that the right certificate was
+    // chosen.
     for name in ["localhost", "other.example", "a.wild.example"] {
         let stream = connect(addr, &server, name, None, &[]).await;
         assert_eq!(get(stream, "/").await.1, 200, "{name}");
@@ -175,12 +176,12 @@ async fn names_choose_the_certificate_and_a_swap_counts_for_new_connections() {
 }
 
 #[tokio::test]
-async fn headers_beyond_a_mebibyte_are_431() {
+async fn rejects_oversized_headers_with_431() {
     let server = ca("server");
     let tls = Arc::new(Tls::new(&options(&server, None)).unwrap());
     let listener = listen();
     let addr = listener.addr();
-    let _serving = serve(listener, tls, 0, who);
+    let _serving = serve(listener, tls, 0, report_client_cert);
     for alpn in [b"h2".as_slice(), b"http/1.1"] {
         for (len, want) in [(900 << 10, 200), (1200 << 10, 431)] {
             let stream = connect(addr, &server, "localhost", None, &[alpn]).await;
@@ -213,20 +214,20 @@ async fn get_padded(stream: tokio_rustls::client::TlsStream<TcpStream>, len: usi
 }
 
 #[tokio::test]
-async fn drain_waits_for_what_is_in_flight() {
+async fn drain_waits_for_in_flight_requests() {
     let server = ca("server");
     for alpn in [b"h2".as_slice(), b"http/1.1"] {
         let tls = Arc::new(Tls::new(&options(&server, None)).unwrap());
         let listener = listen();
         let addr = listener.addr();
-        let (go, arrived) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+        let (release, arrived) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
         let handler = {
-            let (go, arrived) = (go.clone(), arrived.clone());
+            let (release, arrived) = (release.clone(), arrived.clone());
             move |_: Request<Incoming>, _: Arc<Peer>| {
-                let (go, arrived) = (go.clone(), arrived.clone());
+                let (release, arrived) = (release.clone(), arrived.clone());
                 async move {
                     arrived.notify_one();
-                    go.notified().await;
+                    release.notified().await;
                     Response::new(Full::new(Bytes::from_static(b"done")))
                 }
             }
@@ -241,15 +242,15 @@ async fn drain_waits_for_what_is_in_flight() {
             serving.drain(Duration::from_secs(10)).await
         });
         drain_started.await.unwrap();
-        go.notify_one();
+        release.notify_one();
         assert_eq!(request.await.unwrap().2, "done");
-        assert_eq!(drain.await.unwrap(), Drained { n_cut: 0 });
-        assert!(TcpStream::connect(addr).await.is_err(), "nothing listens after a drain");
+        assert_eq!(drain.await.unwrap(), DrainOutcome { n_aborted: 0 });
+        assert!(TcpStream::connect(addr).await.is_err(), "the port should be closed after a drain");
     }
 }
 
-/// The version of HTTP that the server saw, over a connection without TLS.
-async fn clear_version<S>(stream: S, h2: bool) -> String
+/// Sends a plaintext request and returns the HTTP version that the server saw.
+async fn plaintext_http_version<S>(stream: S, h2: bool) -> String
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -271,38 +272,38 @@ where
 }
 
 #[tokio::test]
-async fn without_tls_both_versions_are_served() {
+async fn serves_both_http_versions_without_tls() {
     let handler = |request: Request<Incoming>, _| async move {
         Response::new(Full::new(Bytes::from(format!("{:?}", request.version()))))
     };
     let listener = listen();
     let addr = listener.addr();
-    let serving = serve_clear(listener, 0, handler);
+    let serving = serve_plaintext(listener, 0, handler);
     for (h2, version) in [(false, "HTTP/1.1"), (true, "HTTP/2.0")] {
         let stream = TcpStream::connect(addr).await.unwrap();
-        assert_eq!(clear_version(stream, h2).await, version);
+        assert_eq!(plaintext_http_version(stream, h2).await, version);
     }
     serving.drain(Duration::from_secs(10)).await;
 
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("socket");
-    // One that was left behind is taken over, and an ordinary file is not.
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("socket");
+    // A stale socket is replaced, but a regular file is not.
     drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
-    let serving = serve_clear(Listener::bind_unix(&path).unwrap(), 0, handler);
+    let serving = serve_plaintext(Listener::bind_unix(&path).unwrap(), 0, handler);
     let stream = tokio::net::UnixStream::connect(&path).await.unwrap();
-    assert_eq!(clear_version(stream, true).await, "HTTP/2.0");
+    assert_eq!(plaintext_http_version(stream, true).await, "HTTP/2.0");
     serving.drain(Duration::from_secs(10)).await;
-    assert!(!path.exists(), "the socket goes with its server");
+    assert!(!path.exists(), "the socket file should be removed at shutdown");
     std::fs::write(&path, "kept").unwrap();
     assert!(matches!(Listener::bind_unix(&path), Err(Error::BindUnix { .. })));
     assert_eq!(std::fs::read(&path).unwrap(), b"kept");
 }
 
-/// Dials the server that is there at the time.
+/// A connector whose target address can be changed at any time.
 #[derive(Clone)]
-struct Front(Arc<parking_lot::Mutex<SocketAddr>>);
+struct SwitchingConnector(Arc<parking_lot::Mutex<SocketAddr>>);
 
-impl tower_service::Service<http::Uri> for Front {
+impl tower_service::Service<http::Uri> for SwitchingConnector {
     type Response = TokioIo<TcpStream>;
     type Error = std::io::Error;
     type Future = Pin<Box<dyn Future<Output = std::io::Result<Self::Response>> + Send>>;
@@ -317,22 +318,22 @@ impl tower_service::Service<http::Uri> for Front {
     }
 }
 
-/// hyper fails a request for which GOAWAY comes at the wrong moment.
+/// hyper's client fails a request that races with a GOAWAY.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_awaits_answers_never_fails_when_servers_leave() {
+async fn sequential_requests_survive_server_shutdowns() {
     const N_SERVERS: usize = 100;
     let start = || {
         let listener = listen();
         let addr = listener.addr();
-        (addr, serve_clear(listener, 0, who))
+        (addr, serve_plaintext(listener, 0, report_client_cert))
     };
     let (addr, mut serving) = start();
-    let front = Front(Arc::new(parking_lot::Mutex::new(addr)));
+    let connector = SwitchingConnector(Arc::new(parking_lot::Mutex::new(addr)));
     let mut clients = JoinSet::new();
     for _ in 0..4 {
         let client = Client::builder(TokioExecutor::new())
             .http2_only(true)
-            .build::<_, Empty<Bytes>>(front.clone());
+            .build::<_, Empty<Bytes>>(connector.clone());
         clients.spawn(async move {
             let uri = http::Uri::from_static("http://localhost/");
             loop {
@@ -341,22 +342,22 @@ async fn who_awaits_answers_never_fails_when_servers_leave() {
             }
         });
     }
-    let mut left = JoinSet::new();
+    let mut draining = JoinSet::new();
     for _ in 0..N_SERVERS {
-        // The clients are anywhere in a request when the next server takes over.
+        // Switch servers at a random point in the clients' requests.
         tokio::time::sleep(Duration::from_micros(fastrand::u64(1000..5000))).await;
         let (addr, next) = start();
-        *front.0.lock() = addr;
+        *connector.0.lock() = addr;
         let mut old = std::mem::replace(&mut serving, next);
-        left.spawn(async move {
-            // Who dials it still is let in first.
+        draining.spawn(async move {
+            // Let connection attempts to the old server finish first.
             tokio::time::sleep(Duration::from_millis(20)).await;
-            old.leave(Duration::ZERO).await;
+            old.start_shutdown(Duration::ZERO).await;
             old.drain(Duration::from_secs(10)).await
         });
     }
-    while let Some(drained) = left.join_next().await {
-        assert_eq!(drained.unwrap(), Drained { n_cut: 0 });
+    while let Some(drained) = draining.join_next().await {
+        assert_eq!(drained.unwrap(), DrainOutcome { n_aborted: 0 });
     }
     if let Some(error) = clients.try_join_next() {
         panic!("a request failed: {error:?}");
@@ -364,7 +365,7 @@ async fn who_awaits_answers_never_fails_when_servers_leave() {
 }
 
 #[tokio::test]
-async fn a_port_in_use_is_named() {
+async fn reports_port_in_use() {
     let first = listen();
     match Listener::bind(first.addr(), BindOptions::default()) {
         Err(Error::InUse { addr }) => assert_eq!(addr, first.addr()),
@@ -373,7 +374,7 @@ async fn a_port_in_use_is_named() {
 }
 
 #[test]
-fn options_are_checked() {
+fn validates_tls_options() {
     let server = ca("server");
     let check = |change: fn(&mut TlsOptions), want: &str| {
         let mut options = options(&server, None);
@@ -385,7 +386,7 @@ fn options_are_checked() {
     check(|o| o.min_version = "VersionTLS13".into(), "");
     check(
         |o| o.min_version = "VersionTLS10".into(),
-        "\"VersionTLS10\" is not a TLS version of this server: VersionTLS12 or VersionTLS13",
+        "\"VersionTLS10\" is not a supported TLS version; use VersionTLS12 or VersionTLS13",
     );
     check(
         |o| {
@@ -397,10 +398,13 @@ fn options_are_checked() {
     );
     check(
         |o| o.cipher_suites = vec!["TLS_RSA_WITH_RC4_128_SHA".into()],
-        "\"TLS_RSA_WITH_RC4_128_SHA\" is not a TLS cipher suite of this server",
+        "\"TLS_RSA_WITH_RC4_128_SHA\" is not a supported TLS cipher suite",
     );
     check(|o| o.curves = vec![4588, 29], "");
-    check(|o| o.curves = vec![1], "TLS group 1 is not offered by this server");
-    check(|o| o.default.key.clear(), "read TLS private key as PEM: no items found");
-    check(|o| o.client_ca = Some(vec![]), "read client CA bundle as PEM: no certificate in it");
+    check(|o| o.curves = vec![1], "TLS group 1 is not supported");
+    check(|o| o.default.key.clear(), "cannot read TLS private key as PEM: no items found");
+    check(
+        |o| o.client_ca = Some(vec![]),
+        "cannot read client CA bundle as PEM: no certificate found",
+    );
 }

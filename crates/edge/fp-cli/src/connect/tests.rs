@@ -1,7 +1,7 @@
-//! Credentials and addresses from kubeconfigs.
+//! Tests for resolving addresses and credentials from a kubeconfig.
 
 use super::*;
-use crate::flags::{self, Entry as Plugin};
+use crate::flags::{self, EntryPoint as Plugin};
 use expect_test::{Expect, expect};
 
 const CONFIG: &str = r#"
@@ -35,19 +35,19 @@ users:
 "#;
 
 fn check(line: &str, expected: Expect) {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("config");
     std::fs::write(&file, CONFIG).expect("a file");
     std::fs::write(dir.path().join("token.txt"), "fresh\n").expect("a file");
     let config = Kubeconfig::load(file.to_str(), None, None).expect("a kubeconfig");
     let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let flags = flags::parse(Plugin::Workspace, &words).expect("flags").flags;
-    let shown = match resolve(&config, &flags) {
+    let output = match resolve(&config, &flags) {
         Err(error) => format!("Error: {error}").replace(dir.path().to_str().expect("UTF-8"), "DIR"),
         Ok(c) => {
             let trust = match &c.trust {
                 Trust::System => "system".to_owned(),
-                Trust::Anything => "anything".to_owned(),
+                Trust::Insecure => "anything".to_owned(),
                 Trust::Authority(pem) => String::from_utf8_lossy(pem).into_owned(),
             };
             let cert = if c.client_certificate.is_some() { " cert" } else { "" };
@@ -56,11 +56,11 @@ fn check(line: &str, expected: Expect) {
             format!("{}{name} trusts {trust}{cert} {}", c.server, headers.join("; "))
         }
     };
-    expected.assert_eq(&shown);
+    expected.assert_eq(&output);
 }
 
 #[test]
-fn connections() {
+fn resolves_connection_settings() {
     check("", expect!["https://h:1/clusters/root as name trusts CA Authorization=Bearer 123"]);
     check(
         "--user basic",
@@ -91,7 +91,7 @@ fn connections() {
 }
 
 #[test]
-fn refusals() {
+fn rejects_invalid_settings() {
     check("--context nope", expect![[r#"Error: context "nope" does not exist"#]]);
     check(
         "--context dangling",

@@ -1,9 +1,9 @@
-//! Entering workspaces: paths, contexts, what is printed.
+//! Tests for the kubeconfig edits and output of `kubectl ws use`.
 
 use super::*;
 use expect_test::{Expect, expect};
 
-const FRESH: &str = r#"
+const INITIAL_CONFIG: &str = r#"
 current-context: root
 clusters:
 - {name: root, cluster: {server: "https://h/clusters/root", ca: x}}
@@ -11,13 +11,14 @@ contexts:
 - {name: root, context: {cluster: root, user: me}}
 "#;
 
-/// Plays steps on a kubeconfig: a server URL to switch to, or `-`. Shows contexts after each.
+/// Applies each step to a kubeconfig and prints the resulting contexts. A step is either a server
+/// URL to switch to, or `-`.
 fn check(steps: &[&str], expected: Expect) {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("config");
-    std::fs::write(&file, FRESH).expect("a file");
+    std::fs::write(&file, INITIAL_CONFIG).expect("a file");
     let load = || Kubeconfig::load(file.to_str(), None, None).expect("a kubeconfig");
-    let mut shown = String::new();
+    let mut output = String::new();
     for step in steps {
         let config = load();
         let context = current_context(&config).expect("a context");
@@ -27,10 +28,10 @@ fn check(steps: &[&str], expected: Expect) {
         };
         match planned {
             Ok(edit) => config.commit(&edit).expect("an edit"),
-            Err(error) => shown.push_str(&format!("Error: {error}\n")),
+            Err(error) => output.push_str(&format!("Error: {error}\n")),
         }
         let config = load();
-        shown.push_str(&format!("{step}: at {}", config.current_context()));
+        output.push_str(&format!("{step}: at {}", config.current_context()));
         for name in [CURRENT, PREVIOUS] {
             if let Some(context) = config.entry(Section::Contexts, name) {
                 let cluster = context.text("cluster");
@@ -38,16 +39,16 @@ fn check(steps: &[&str], expected: Expect) {
                     .entry(Section::Clusters, &cluster)
                     .map(|c| c.text("server"))
                     .unwrap_or_default();
-                shown.push_str(&format!(", {name} = {cluster} {server}"));
+                output.push_str(&format!(", {name} = {cluster} {server}"));
             }
         }
-        shown.push('\n');
+        output.push('\n');
     }
-    expected.assert_eq(&shown.replace("workspace.kcp.io/", ""));
+    expected.assert_eq(&output.replace("workspace.kcp.io/", ""));
 }
 
 #[test]
-fn contexts_of_a_walk() {
+fn tracks_current_and_previous_context() {
     check(
         &["-", "https://h/clusters/root:a", "https://h/clusters/root:b", "-", "-"],
         expect![[r#"
@@ -70,7 +71,7 @@ fn contexts_of_a_walk() {
 }
 
 #[test]
-fn current_is_printed() {
+fn prints_current_workspace() {
     let kind = TypeReference { path: "root".to_owned(), name: "universal".to_owned() };
     for (server, short, kind, expected) in [
         ("https://h/clusters/root:a", false, None, "Current workspace is 'root:a'.\n"),
@@ -91,7 +92,7 @@ fn current_is_printed() {
 }
 
 #[test]
-fn claims_nobody_answered() {
+fn warns_about_pending_claims() {
     let bindings: List<Binding> = serde_json::from_str(
         r#"{"items": [{"metadata": {"name": "b"},
           "spec": {"permissionClaims": [

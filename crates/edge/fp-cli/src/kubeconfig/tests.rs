@@ -1,4 +1,4 @@
-//! Kubeconfigs: merged, changed, written.
+//! Tests for merging, editing and writing kubeconfigs.
 
 use super::*;
 use expect_test::{Expect, expect};
@@ -30,13 +30,13 @@ struct Files {
     paths: Vec<PathBuf>,
 }
 
-/// Writes the texts into files of folders of their own; `None` is a file that does not exist.
+/// Writes each text to a file in its own directory. `None` leaves the file missing.
 fn files(texts: &[Option<&str>]) -> Files {
-    let dir = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a directory");
     let paths =
         (0..texts.len()).map(|i| dir.path().join(format!("{i}/config"))).collect::<Vec<_>>();
     for (path, text) in paths.iter().zip(texts) {
-        fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+        fs::create_dir_all(path.parent().expect("a parent")).expect("a directory");
         if let Some(text) = text {
             fs::write(path, text).expect("a file");
         }
@@ -45,15 +45,15 @@ fn files(texts: &[Option<&str>]) -> Files {
 }
 
 impl Files {
-    fn variable(&self) -> OsString {
+    fn env_value(&self) -> OsString {
         std::env::join_paths(&self.paths).expect("paths without colons")
     }
 
     fn load(&self) -> Kubeconfig {
-        Kubeconfig::load(None, Some(&self.variable()), None).expect("kubeconfigs")
+        Kubeconfig::load(None, Some(&self.env_value()), None).expect("kubeconfigs")
     }
 
-    fn shown(&self) -> String {
+    fn dump(&self) -> String {
         let dir = self._dir.path().to_str().expect("UTF-8");
         let file = |(i, path): (usize, &PathBuf)| match fs::read_to_string(path) {
             Ok(text) => format!("# {i}\n{}", text.replace(dir, "DIR")),
@@ -77,30 +77,33 @@ fn the_first_file_wins() {
 }
 
 #[test]
-fn which_files_are_read() {
+fn selects_files_by_precedence() {
     let files = files(&[Some(FIRST), None]);
     let [first, absent] = [&files.paths[0], &files.paths[1]];
-    let home = first.parent().expect("a folder").join("home");
-    fs::create_dir_all(home.join(".kube")).expect("a folder");
+    let home = first.parent().expect("a directory").join("home");
+    fs::create_dir_all(home.join(".kube")).expect("a directory");
     fs::write(home.join(".kube/config"), SECOND).expect("a file");
-    let variable = first.as_os_str();
-    let load = |explicit: Option<&PathBuf>, variable: Option<&OsStr>| {
+    let env_value = first.as_os_str();
+    let load = |explicit: Option<&PathBuf>, env_value: Option<&OsStr>| {
         let explicit = explicit.map(|p| p.to_str().expect("UTF-8"));
-        Kubeconfig::load(explicit, variable, Some(&home))
+        Kubeconfig::load(explicit, env_value, Some(&home))
             .map(|c| c.entry(Section::Contexts, "one").is_some())
     };
     assert!(matches!(load(Some(first), None), Ok(true)));
-    assert!(matches!(load(None, Some(variable)), Ok(true)));
-    assert!(matches!(load(None, Some(OsStr::new(""))), Ok(false)), "an empty variable is none");
-    assert!(matches!(load(Some(absent), Some(variable)), Err(Error::Missing(_))));
+    assert!(matches!(load(None, Some(env_value)), Ok(true)));
+    assert!(
+        matches!(load(None, Some(OsStr::new(""))), Ok(false)),
+        "an empty KUBECONFIG counts as unset"
+    );
+    assert!(matches!(load(Some(absent), Some(env_value)), Err(Error::Missing(_))));
     assert!(matches!(load(None, Some(absent.as_os_str())), Ok(false)));
 }
 
 #[test]
-fn what_is_not_a_kubeconfig() {
+fn rejects_invalid_kubeconfig() {
     for text in ["[1]", "clusters: 3", "contexts: [a]", "a: [", "a: 1\na: 2"] {
         let files = files(&[Some(text)]);
-        let error = Kubeconfig::load(None, Some(&files.variable()), None).expect_err(text);
+        let error = Kubeconfig::load(None, Some(&files.env_value()), None).expect_err(text);
         assert!(error.to_string().starts_with("error loading config file "), "{error}");
     }
 }
@@ -109,15 +112,15 @@ fn check(texts: &[Option<&str>], edit: impl Fn(&Kubeconfig) -> Edit, expected: E
     let files = files(texts);
     let config = files.load();
     config.commit(&edit(&config)).expect("an edit");
-    expected.assert_eq(&files.shown());
+    expected.assert_eq(&files.dump());
     for path in files.paths.iter().filter(|p| p.exists()) {
-        let names = fs::read_dir(path.parent().expect("a folder")).expect("a folder").count();
-        assert_eq!(names, 1, "no lock and no temporary file is left");
+        let names = fs::read_dir(path.parent().expect("a directory")).expect("a directory").count();
+        assert_eq!(names, 1, "no lock or temporary file should remain");
     }
 }
 
 #[test]
-fn edits_change_what_they_name() {
+fn edits_preserve_other_fields() {
     let edit = |config: &Kubeconfig| Edit {
         entries: vec![
             (
@@ -186,7 +189,7 @@ fn edits_change_what_they_name() {
 }
 
 #[test]
-fn a_new_file_is_made_for_its_owner_only() {
+fn creates_new_file_with_mode_0600() {
     let files = files(&[None]);
     let config = files.load();
     let edit = Edit { entries: vec![], current_context: Some("x".to_owned()) };
@@ -197,7 +200,7 @@ fn a_new_file_is_made_for_its_owner_only() {
         current-context: x
         kind: Config
     "#]]
-    .assert_eq(&files.shown());
+    .assert_eq(&files.dump());
     let mode = fs::metadata(&files.paths[0]).expect("a file").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 }
@@ -248,7 +251,7 @@ fn relative_paths_survive_a_move_to_another_file() {
 }
 
 #[test]
-fn a_link_stays_a_link() {
+fn preserves_symlinks() {
     let files = files(&[Some(SECOND)]);
     let link = files.paths[0].with_file_name("link");
     std::os::unix::fs::symlink(&files.paths[0], &link).expect("a link");
@@ -261,7 +264,7 @@ fn a_link_stays_a_link() {
 }
 
 #[test]
-fn text_that_looks_like_something_else_stays_text() {
+fn ambiguous_strings_round_trip() {
     let texts = [
         "123",
         "1e3",
@@ -287,13 +290,16 @@ fn text_that_looks_like_something_else_stays_text() {
     ];
     let document = json!({ "a": texts, "long": "A".repeat(5000), "words": "word ".repeat(100) });
     let text = yaml::to_string(&document);
-    let (back, _) = yaml::decode_value(text.as_bytes()).expect("YAML");
-    assert_eq!(back, document);
+    let (decoded, _) = yaml::decode_value(text.as_bytes()).expect("YAML");
+    assert_eq!(decoded, document);
     for risky in ["123", "1e3", "on", "y", "null", "~", "true"] {
         assert!(
             !text.lines().any(|l| l.trim() == format!("- {risky}")),
-            "{risky} is quoted, for readers of YAML 1.1"
+            "{risky} should be quoted for YAML 1.1 parsers"
         );
     }
-    assert!(text.lines().any(|l| l.ends_with(&"A".repeat(5000))), "data is on one line");
+    assert!(
+        text.lines().any(|l| l.ends_with(&"A".repeat(5000))),
+        "long values should not be wrapped"
+    );
 }

@@ -1,4 +1,4 @@
-//! The server behind what is measured, and the clients before it.
+//! The backend server and the clients that generate the load.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,46 +8,47 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// Bytes of one write and one read of server and clients.
-const BLOCK: usize = 256 << 10;
-/// Bytes of a short request and of its answer.
-const SMALL: usize = 512;
-/// How long short requests are made.
-const SMALL_FOR: Duration = Duration::from_secs(2);
-/// Idle connections that are opened at once.
-const OPEN_AT_ONCE: usize = 64;
+/// The size of each read and write in a bulk transfer.
+const BLOCK_BYTES: usize = 256 << 10;
+/// The size of a small request and of its response.
+const SMALL_REQUEST_BYTES: usize = 512;
+/// How long to keep sending small requests.
+const SMALL_REQUESTS_DURATION: Duration = Duration::from_secs(2);
+/// The number of idle connections to open concurrently.
+const CONNECT_CONCURRENCY: usize = 64;
 
-/// Which way bytes flow.
+/// The direction of a bulk transfer.
 #[derive(Clone, Copy)]
-pub enum Way {
+pub enum Direction {
     Down,
     Up,
 }
 
-/// A server: the first nine bytes say what to do, and how many bytes.
+/// Starts the backend server. Each connection begins with a one-byte command and an eight-byte
+/// length.
 pub async fn serve() -> io::Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream));
+            tokio::spawn(handle_connection(stream));
         }
     });
     Ok(address)
 }
 
-async fn answer(mut stream: TcpStream) -> io::Result<()> {
+async fn handle_connection(mut stream: TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let what = stream.read_u8().await?;
+    let command = stream.read_u8().await?;
     let n_bytes = stream.read_u64().await? as usize;
-    match what {
+    match command {
         b'd' => send(&mut stream, n_bytes).await,
         b'u' => {
             receive(&mut stream, n_bytes).await?;
             stream.write_u8(1).await
         }
         _ => {
-            let mut bytes = [0; SMALL];
+            let mut bytes = [0; SMALL_REQUEST_BYTES];
             loop {
                 stream.read_exact(&mut bytes).await?;
                 stream.write_all(&bytes).await?;
@@ -57,47 +58,54 @@ async fn answer(mut stream: TcpStream) -> io::Result<()> {
 }
 
 async fn send(stream: &mut TcpStream, n_bytes: usize) -> io::Result<()> {
-    let block = vec![7; BLOCK];
-    let mut left = n_bytes;
-    while left > 0 {
-        let n = left.min(BLOCK);
+    let block = vec![7; BLOCK_BYTES];
+    let mut remaining = n_bytes;
+    while remaining > 0 {
+        let n = remaining.min(BLOCK_BYTES);
         stream.write_all(&block[..n]).await?;
-        left -= n;
+        remaining -= n;
     }
     Ok(())
 }
 
 async fn receive(stream: &mut TcpStream, n_bytes: usize) -> io::Result<()> {
-    let mut block = vec![0; BLOCK];
-    let mut left = n_bytes;
-    while left > 0 {
+    let mut block = vec![0; BLOCK_BYTES];
+    let mut remaining = n_bytes;
+    while remaining > 0 {
         match stream.read(&mut block).await? {
             0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-            n => left -= n.min(left),
+            n => remaining -= n.min(remaining),
         }
     }
     Ok(())
 }
 
-async fn ask(at: SocketAddr, what: u8, n_bytes: usize) -> io::Result<TcpStream> {
-    let mut stream = TcpStream::connect(at).await?;
+async fn send_command(address: SocketAddr, command: u8, n_bytes: usize) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
-    let mut head = [what; 9];
+    let mut head = [command; 9];
     head[1..].copy_from_slice(&(n_bytes as u64).to_be_bytes());
     stream.write_all(&head).await?;
     Ok(stream)
 }
 
-/// Moves `n_bytes` over each of `n` connections; MB/s over all.
-pub async fn bulk(at: SocketAddr, way: Way, n: usize, n_bytes: usize) -> io::Result<f64> {
-    let since = Instant::now();
+/// Transfers `n_bytes` over each of `n` connections. Returns the total throughput in MB/s.
+pub async fn measure_bulk(
+    address: SocketAddr,
+    direction: Direction,
+    n: usize,
+    n_bytes: usize,
+) -> io::Result<f64> {
+    let start = Instant::now();
     let mut tasks = JoinSet::new();
     for _ in 0..n {
         tasks.spawn(async move {
-            match way {
-                Way::Down => receive(&mut ask(at, b'd', n_bytes).await?, n_bytes).await,
-                Way::Up => {
-                    let mut stream = ask(at, b'u', n_bytes).await?;
+            match direction {
+                Direction::Down => {
+                    receive(&mut send_command(address, b'd', n_bytes).await?, n_bytes).await
+                }
+                Direction::Up => {
+                    let mut stream = send_command(address, b'u', n_bytes).await?;
                     send(&mut stream, n_bytes).await?;
                     stream.read_u8().await.map(drop)
                 }
@@ -107,19 +115,20 @@ pub async fn bulk(at: SocketAddr, way: Way, n: usize, n_bytes: usize) -> io::Res
     while let Some(done) = tasks.join_next().await {
         done??;
     }
-    Ok((n * n_bytes) as f64 / 1e6 / since.elapsed().as_secs_f64())
+    Ok((n * n_bytes) as f64 / 1e6 / start.elapsed().as_secs_f64())
 }
 
-/// Short requests, one after the other on each of `n` connections: how many, and how many a second.
-pub async fn requests(at: SocketAddr, n: usize) -> io::Result<(usize, f64)> {
-    let since = Instant::now();
+/// Sends small requests back to back on each of `n` connections. Returns the total count and the
+/// rate per second.
+pub async fn measure_requests(address: SocketAddr, n: usize) -> io::Result<(usize, f64)> {
+    let start = Instant::now();
     let mut tasks = JoinSet::new();
     for _ in 0..n {
         tasks.spawn(async move {
-            let mut stream = ask(at, b's', 0).await?;
-            let mut bytes = [0; SMALL];
+            let mut stream = send_command(address, b's', 0).await?;
+            let mut bytes = [0; SMALL_REQUEST_BYTES];
             let mut n_done = 0;
-            while since.elapsed() < SMALL_FOR {
+            while start.elapsed() < SMALL_REQUESTS_DURATION {
                 stream.write_all(&bytes).await?;
                 stream.read_exact(&mut bytes).await?;
                 n_done += 1;
@@ -131,18 +140,18 @@ pub async fn requests(at: SocketAddr, n: usize) -> io::Result<(usize, f64)> {
     while let Some(done) = tasks.join_next().await {
         n_done += done??;
     }
-    Ok((n_done, n_done as f64 / since.elapsed().as_secs_f64()))
+    Ok((n_done, n_done as f64 / start.elapsed().as_secs_f64()))
 }
 
-/// Connections over which one request was made.
-pub async fn idle(at: SocketAddr, n: usize) -> io::Result<Vec<TcpStream>> {
+/// Opens `n` connections, sends one request on each and returns them.
+pub async fn open_idle(address: SocketAddr, n: usize) -> io::Result<Vec<TcpStream>> {
     let mut held = Vec::with_capacity(n);
     while held.len() < n {
         let mut tasks = JoinSet::new();
-        for _ in 0..OPEN_AT_ONCE.min(n - held.len()) {
+        for _ in 0..CONNECT_CONCURRENCY.min(n - held.len()) {
             tasks.spawn(async move {
-                let mut stream = ask(at, b's', 0).await?;
-                let mut bytes = [0; SMALL];
+                let mut stream = send_command(address, b's', 0).await?;
+                let mut bytes = [0; SMALL_REQUEST_BYTES];
                 stream.write_all(&bytes).await?;
                 stream.read_exact(&mut bytes).await?;
                 io::Result::Ok(stream)

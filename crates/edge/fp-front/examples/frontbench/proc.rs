@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 
-/// Seconds of CPU that a process has used, in user and kernel mode.
+/// Returns the user and kernel CPU time of a process, in seconds.
 pub fn cpu_secs(pid: u32) -> io::Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The second field is the name, which may have spaces; it ends with the last parenthesis.
@@ -17,7 +17,7 @@ pub fn cpu_secs(pid: u32) -> io::Result<f64> {
     }
 }
 
-/// Bytes of memory that a process holds.
+/// Returns the resident set size of a process.
 pub fn rss_bytes(pid: u32) -> io::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

@@ -1,4 +1,4 @@
-//! A controller of a front: what `ferroplane roll` uses.
+//! The client side of the control protocol, used by `ferroplane roll`.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,122 +7,124 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 
-use super::{Answer, Code, Fault, Request, SlotFacts, Status, line};
-use crate::folder;
+use super::{ControlError, ErrorCode, FrontStatus, Request, Response, SlotSpec, encode_request};
 use crate::limits;
 use crate::slots::SlotName;
+use crate::state_dir;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    #[error("no front answers at {path}: start one with `ferroplane front`", path = path.display())]
-    Reach { path: PathBuf, source: io::Error },
+    #[error("no front is listening at {path}: start one with `ferroplane front`", path = path.display())]
+    Unreachable { path: PathBuf, source: io::Error },
     #[error("cannot open {path}: run this command as the front's user", path = path.display())]
-    Denied { path: PathBuf, source: io::Error },
-    #[error("the front at {path} does not answer", path = path.display())]
-    Silent { path: PathBuf },
-    #[error("the front's answer is not understood")]
-    Answer { source: serde_json::Error },
-    /// The front has not done it, and says why.
+    PermissionDenied { path: PathBuf, source: io::Error },
+    #[error("the front at {path} did not respond", path = path.display())]
+    NoResponse { path: PathBuf },
+    #[error("cannot parse the front's response")]
+    InvalidResponse { source: serde_json::Error },
+    /// The front rejected the request.
     #[error(transparent)]
-    Refused(Fault),
+    Rejected(ControlError),
 }
 
-/// Asks the front of a state folder. Every request has a connection of its own, so a client
-/// outlives the front it spoke to.
+/// A client for the front in a state directory. Each request uses a new connection, so the client
+/// keeps working after the front is replaced.
 #[derive(Clone, Debug)]
 pub struct Client {
     path: PathBuf,
 }
 
 impl Client {
-    pub fn new(folder: &Path) -> Self {
-        Self { path: folder::socket_path(folder) }
+    pub fn new(dir: &Path) -> Self {
+        Self { path: state_dir::socket_path(dir) }
     }
 
-    pub async fn status(&self) -> Result<Status, ClientError> {
-        self.ask(&Request::Status {}).await
+    pub async fn status(&self) -> Result<FrontStatus, ClientError> {
+        self.send(&Request::Status {}).await
     }
 
-    pub async fn set(&self, facts: SlotFacts) -> Result<Status, ClientError> {
-        self.ask(&Request::Set(facts)).await
+    pub async fn set(&self, spec: SlotSpec) -> Result<FrontStatus, ClientError> {
+        self.send(&Request::Set(spec)).await
     }
 
-    pub async fn flip(&self, slot: &SlotName) -> Result<Status, ClientError> {
-        self.ask(&Request::Flip { slot: slot.clone() }).await
+    pub async fn flip(&self, slot: &SlotName) -> Result<FrontStatus, ClientError> {
+        self.send(&Request::Flip { slot: slot.clone() }).await
     }
 
-    /// Names the slot that is there when the live one dies.
-    pub async fn standby(&self, slot: &SlotName) -> Result<Status, ClientError> {
-        self.ask(&Request::Standby { slot: slot.clone() }).await
+    /// Sets the slot that takes over if the live slot dies.
+    pub async fn standby(&self, slot: &SlotName) -> Result<FrontStatus, ClientError> {
+        self.send(&Request::Standby { slot: slot.clone() }).await
     }
 
-    /// Drains a slot; after `deadline`, rounded up to seconds, what is still open is reset.
+    /// Drains a slot. Connections that are still open after `deadline` (rounded up to whole
+    /// seconds) are reset.
     pub async fn drain(
         &self,
         slot: &SlotName,
         deadline: Option<Duration>,
-    ) -> Result<Status, ClientError> {
+    ) -> Result<FrontStatus, ClientError> {
         let secs = |deadline: Duration| {
             deadline.as_secs().saturating_add(u64::from(deadline.subsec_nanos() > 0))
         };
         let deadline_secs = deadline.map(|d| u32::try_from(secs(d)).unwrap_or(u32::MAX));
-        self.ask(&Request::Drain { slot: slot.clone(), deadline_secs }).await
+        self.send(&Request::Drain { slot: slot.clone(), deadline_secs }).await
     }
 
     /// Closes a slot's connections between requests, so that their clients reconnect.
-    pub async fn close(&self, slot: &SlotName) -> Result<Status, ClientError> {
-        self.ask(&Request::Close { slot: slot.clone() }).await
+    pub async fn close(&self, slot: &SlotName) -> Result<FrontStatus, ClientError> {
+        self.send(&Request::Close { slot: slot.clone() }).await
     }
 
-    /// A front that ends has not done what it was asked; the one that replaces it will.
-    async fn ask(&self, request: &Request) -> Result<Status, ClientError> {
+    /// Sends a request. A front that is shutting down rejects requests without applying them, so
+    /// this retries until it reaches the replacement.
+    async fn send(&self, request: &Request) -> Result<FrontStatus, ClientError> {
         for _ in 1..limits::CONTROL_TRIES {
-            match self.ask_once(request).await {
-                Err(ClientError::Refused(fault)) if fault.code == Code::Ending => {
-                    tokio::time::sleep(limits::CONTROL_PAUSE).await;
+            match self.send_once(request).await {
+                Err(ClientError::Rejected(error)) if error.code == ErrorCode::Ending => {
+                    tokio::time::sleep(limits::CONTROL_RETRY_DELAY).await;
                 }
-                answered => return answered,
+                result => return result,
             }
         }
-        self.ask_once(request).await
+        self.send_once(request).await
     }
 
-    async fn ask_once(&self, request: &Request) -> Result<Status, ClientError> {
-        let answered = tokio::time::timeout(limits::CONTROL_ANSWER_TIMEOUT, self.exchange(request));
-        let silent = || ClientError::Silent { path: self.path.clone() };
-        let text = answered.await.map_err(|_| silent())?;
+    async fn send_once(&self, request: &Request) -> Result<FrontStatus, ClientError> {
+        let result = tokio::time::timeout(limits::CONTROL_RESPONSE_TIMEOUT, self.exchange(request));
+        let no_response = || ClientError::NoResponse { path: self.path.clone() };
+        let text = result.await.map_err(|_| no_response())?;
         let text = text.map_err(|source| match source.kind() {
             io::ErrorKind::PermissionDenied => {
-                ClientError::Denied { path: self.path.clone(), source }
+                ClientError::PermissionDenied { path: self.path.clone(), source }
             }
-            _ => ClientError::Reach { path: self.path.clone(), source },
+            _ => ClientError::Unreachable { path: self.path.clone(), source },
         })?;
         if text.is_empty() {
-            return Err(silent());
+            return Err(no_response());
         }
-        let answer: Answer =
-            serde_json::from_slice(&text).map_err(|source| ClientError::Answer { source })?;
-        match (answer.status, answer.error) {
-            (_, Some(fault)) => Err(ClientError::Refused(fault)),
+        let response: Response = serde_json::from_slice(&text)
+            .map_err(|source| ClientError::InvalidResponse { source })?;
+        match (response.status, response.error) {
+            (_, Some(error)) => Err(ClientError::Rejected(error)),
             (Some(status), None) => Ok(status),
-            (None, None) => Err(silent()),
+            (None, None) => Err(no_response()),
         }
     }
 
     async fn exchange(&self, request: &Request) -> io::Result<Vec<u8>> {
         let mut stream = loop {
             match UnixStream::connect(&self.path).await {
-                // The queue of the socket is full; the time of the whole exchange is limited.
+                // The socket's accept queue is full. The caller's timeout bounds this loop.
                 Err(e) if e.kind() == io::ErrorKind::WouldBlock => {
-                    tokio::time::sleep(limits::CONTROL_PAUSE).await;
+                    tokio::time::sleep(limits::CONTROL_RETRY_DELAY).await;
                 }
                 connected => break connected?,
             }
         };
-        stream.write_all(&line(request)).await?;
+        stream.write_all(&encode_request(request)).await?;
         let mut text = Vec::new();
-        let mut answers = BufReader::new(stream.take(limits::ANSWER_BYTES_MAX as u64));
-        answers.read_until(b'\n', &mut text).await?;
+        let mut reader = BufReader::new(stream.take(limits::RESPONSE_BYTES_MAX as u64));
+        reader.read_until(b'\n', &mut text).await?;
         Ok(text)
     }
 }

@@ -1,5 +1,5 @@
-//! The front's side of the control socket: lines in, commands to the owner of the slots, answers
-//! out.
+//! The server side of the control socket. Parses requests, forwards them to the slot owner task and
+//! writes the responses.
 
 use std::sync::Arc;
 
@@ -8,43 +8,45 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use super::{Answer, Code, Fault, Request, Status, parse};
+use super::{ControlError, ErrorCode, FrontStatus, Request, Response, parse_request};
 use crate::limits;
 use crate::slots::SlotName;
 use crate::takeover::{self, Sockets};
 
-/// What the owner of the slots is asked; it does one after the other.
+/// A command for the slot owner task, which handles one command at a time.
 pub enum Command {
-    Do {
+    Apply {
         request: Request,
-        reply: oneshot::Sender<Result<Status, Fault>>,
+        reply: oneshot::Sender<Result<FrontStatus, ControlError>>,
     },
     Take {
-        reply: oneshot::Sender<Offer>,
+        reply: oneshot::Sender<SocketOffer>,
     },
-    /// Not of a controller: the slot was live and has refused a connection.
-    Dead {
+    /// The live slot refused a connection. This comes from the relay, not from a control client.
+    SlotDown {
         slot: SlotName,
     },
 }
 
-/// The sockets for a new front. The owner waits for `taken`; without it, it goes on.
-pub struct Offer {
+/// The sockets offered to a new front. The slot owner waits for `taken` and carries on serving if
+/// it is dropped.
+pub struct SocketOffer {
     pub sockets: Sockets,
-    pub status: Status,
-    /// The new front serves.
+    pub status: FrontStatus,
+    /// Signals that the new front is serving.
     pub taken: oneshot::Sender<()>,
-    /// The owner has stopped accepting.
+    /// Resolves when this front has stopped accepting connections.
     pub stopped: oneshot::Receiver<()>,
 }
 
-/// Accepts controllers until told to stop; a few at once, the others wait in the socket's queue.
+/// Accepts control clients until `stop` is set. Clients beyond the concurrency limit wait in the
+/// socket's accept queue.
 pub async fn serve(
     listener: UnixListener,
     commands: mpsc::Sender<Command>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let permits = Arc::new(Semaphore::new(limits::CONTROLLERS_MAX));
+    let permits = Arc::new(Semaphore::new(limits::CONTROL_CLIENTS_MAX));
     loop {
         let next = async {
             let permit = permits.clone().acquire_owned().await.ok()?;
@@ -57,20 +59,20 @@ pub async fn serve(
             next = next => next,
         };
         let Some((stream, permit)) = next else {
-            tokio::time::sleep(limits::ACCEPT_PAUSE).await;
+            tokio::time::sleep(limits::ACCEPT_RETRY_DELAY).await;
             continue;
         };
         let commands = commands.clone();
-        // It ends with the controller, or when the owner's end closes `commands`, and holds
-        // nothing that the front waits for.
+        // The task can be detached: it exits when the client disconnects or goes idle, and it holds
+        // nothing that shutdown waits for.
         tokio::spawn(async move {
-            converse(stream, &commands).await;
+            handle_connection(stream, &commands).await;
             drop(permit);
         });
     }
 }
 
-async fn converse(stream: UnixStream, commands: &mpsc::Sender<Command>) {
+async fn handle_connection(stream: UnixStream, commands: &mpsc::Sender<Command>) {
     let mut stream = BufReader::new(stream);
     loop {
         let mut line = Vec::new();
@@ -79,62 +81,70 @@ async fn converse(stream: UnixStream, commands: &mpsc::Sender<Command>) {
         let read = timeout(limits::CONTROL_IDLE_TIMEOUT, limited.read_until(b'\n', &mut line));
         let Ok(Ok(1..)) = read.await else { return };
         let outcome = if line.ends_with(b"\n") {
-            parse(&line)
+            parse_request(&line)
         } else if line.len() as u64 == max {
-            Err(Fault::new(Code::Malformed, format!("a request has at most {max} bytes")))
+            Err(ControlError::new(
+                ErrorCode::Malformed,
+                format!("a request must be at most {max} bytes"),
+            ))
         } else {
-            Err(Fault::new(Code::Malformed, "a request ends with a newline"))
+            Err(ControlError::new(ErrorCode::Malformed, "a request must end with a newline"))
         };
-        // What follows half a line cannot be told from the rest of it.
-        let whole = line.ends_with(b"\n");
+        // After an incomplete line we cannot tell where the next request starts, so we respond and
+        // then close.
+        let is_complete = line.ends_with(b"\n");
         let outcome = match outcome {
-            Ok(Request::Take {}) => return offer(stream.into_inner(), commands).await,
-            Ok(request) => ask(commands, request).await,
-            Err(fault) => Err(fault),
+            Ok(Request::Take {}) => return offer_sockets(stream.into_inner(), commands).await,
+            Ok(request) => dispatch(commands, request).await,
+            Err(rejection) => Err(rejection),
         };
-        let answer = Answer::of(outcome).line();
-        let written = timeout(limits::CONTROL_IDLE_TIMEOUT, stream.write_all(&answer)).await;
-        if !whole || !matches!(written, Ok(Ok(()))) {
+        let response = Response::from_result(outcome).to_line();
+        let written = timeout(limits::CONTROL_IDLE_TIMEOUT, stream.write_all(&response)).await;
+        if !is_complete || !matches!(written, Ok(Ok(()))) {
             return;
         }
     }
 }
 
-async fn ask(commands: &mpsc::Sender<Command>, request: Request) -> Result<Status, Fault> {
-    let (reply, answer) = oneshot::channel();
-    let ending = || Fault::new(Code::Ending, "the front is ending");
-    commands.send(Command::Do { request, reply }).await.map_err(|_| ending())?;
-    answer.await.unwrap_or_else(|_| Err(ending()))
+async fn dispatch(
+    commands: &mpsc::Sender<Command>,
+    request: Request,
+) -> Result<FrontStatus, ControlError> {
+    let (reply, response) = oneshot::channel();
+    let shutting_down = || ControlError::new(ErrorCode::Ending, "the front is shutting down");
+    commands.send(Command::Apply { request, reply }).await.map_err(|_| shutting_down())?;
+    response.await.unwrap_or_else(|_| Err(shutting_down()))
 }
 
-/// Gives the sockets away. Whatever fails, this front goes on serving unless the other one has
-/// said that it serves.
-async fn offer(mut stream: UnixStream, commands: &mpsc::Sender<Command>) {
+/// Hands the sockets over to a new front. This front keeps serving unless the new one confirms that
+/// it is serving.
+async fn offer_sockets(mut stream: UnixStream, commands: &mpsc::Sender<Command>) {
     let (reply, offered) = oneshot::channel();
-    let asked = commands.send(Command::Take { reply }).await.is_ok();
-    let Some(Offer { sockets, status, taken, stopped }) = offered.await.ok().filter(|_| asked)
+    let sent = commands.send(Command::Take { reply }).await.is_ok();
+    let Some(SocketOffer { sockets, status, taken, stopped }) = offered.await.ok().filter(|_| sent)
     else {
-        let fault = Fault::new(Code::Ending, "the front is ending");
-        let _ = stream.write_all(&Answer::of(Err(fault)).line()).await;
+        let rejection = ControlError::new(ErrorCode::Ending, "the front is shutting down");
+        let _ = stream.write_all(&Response::from_result(Err(rejection)).to_line()).await;
         return;
     };
-    let answer = Answer::of(Ok(status)).line();
+    let response = Response::from_result(Ok(status)).to_line();
     let exchange = async {
-        takeover::send(&mut stream, &answer, &sockets).await?;
+        takeover::send(&mut stream, &response, &sockets).await?;
         takeover::read_serving(&mut stream).await
     };
-    match timeout(limits::TAKE_TIMEOUT, exchange).await {
+    match timeout(limits::TAKEOVER_TIMEOUT, exchange).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => return tracing::warn!(%error, "hand over to a new front"),
+        Ok(Err(error)) => return tracing::warn!(%error, "handover to a new front failed"),
         Err(_) => {
-            tracing::warn!("a new front took the sockets and did not serve");
-            // It may be slow and not dead: an end without a word would tell it that this one is.
+            tracing::warn!("a new front took the sockets but did not start serving in time");
+            // The new front may only be slow. If we closed the stream silently, it would assume
+            // that this front had died.
             let _ = stream.write_all(takeover::RESUMED).await;
             return;
         }
     }
     drop(sockets);
-    // The owner waits for one of the two: the word, or that `taken` is dropped.
+    // The slot owner is waiting for `taken` to be either sent or dropped.
     if taken.send(()).is_ok() && stopped.await.is_ok() {
         let _ = stream.write_all(takeover::STOPPED).await;
     }

@@ -1,11 +1,11 @@
-//! The slot table: commands in, what came of them out.
+//! Tests for the slot table.
 
 use super::*;
 use expect_test::{Expect, expect};
 
 fn slot(port: u16) -> Slot {
     Slot {
-        kind: Kind::Ferroplane,
+        kind: ServerKind::Ferroplane,
         address: SocketAddr::from(([127, 0, 0, 1], port)),
         binary: "/usr/bin/ferroplane".into(),
         store: "sqlite:///var/lib/kcp/state.db".into(),
@@ -13,7 +13,8 @@ fn slot(port: u16) -> Slot {
     }
 }
 
-/// `set name port`, `flip name`, `standby name`, `drain name`: one line of the table after each.
+/// Runs a script of `set name port`, `flip name`, `standby name` and `drain name` commands, and
+/// prints the table after each one.
 fn check(script: &str, expected: Expect) {
     let mut table = SlotTable::default();
     let mut out = String::new();
@@ -24,7 +25,7 @@ fn check(script: &str, expected: Expect) {
             "flip" => table.with_active(&name),
             "standby" => table.with_standby(&name),
             "drain" => table.without_standby(&name),
-            other => unreachable!("no command {other}"),
+            other => unreachable!("unknown command {other}"),
         });
         match changed {
             Ok(next) => {
@@ -37,14 +38,14 @@ fn check(script: &str, expected: Expect) {
                     name(table.standby())
                 );
             }
-            Err(refused) => out += &format!("{line}: {refused}\n"),
+            Err(error) => out += &format!("{line}: {error}\n"),
         }
     }
     expected.assert_eq(&out);
 }
 
 #[test]
-fn a_flip_leaves_a_way_back_until_the_old_slot_is_drained() {
+fn old_slot_is_standby_until_drained() {
     check(
         "set a 1001\nset a 1001\nflip a\nflip a\nset b 1002\nflip b\nflip a\nflip b\ndrain a\ndrain b",
         expect![[r#"
@@ -57,13 +58,13 @@ fn a_flip_leaves_a_way_back_until_the_old_slot_is_drained() {
             flip a: 5 active a standby b
             flip b: 6 active b standby a
             drain a: 7 active b standby -
-            drain b: slot b is live: flip to another first
+            drain b: slot b is live: flip to another slot first
         "#]],
     );
 }
 
 #[test]
-fn a_standby_can_be_named() {
+fn sets_standby_explicitly() {
     check(
         "set a 1001\nset b 1002\nset c 1003\nflip a\nstandby a\nstandby d\nstandby b\nstandby c\nflip c\ndrain a",
         expect![[r#"
@@ -71,7 +72,7 @@ fn a_standby_can_be_named() {
             set b 1002: 2 active - standby -
             set c 1003: 3 active - standby -
             flip a: 4 active a standby -
-            standby a: slot a is live: flip to another first
+            standby a: slot a is live: flip to another slot first
             standby d: there is no slot d
             standby b: 5 active a standby b
             standby c: 6 active a standby c
@@ -82,47 +83,47 @@ fn a_standby_can_be_named() {
 }
 
 #[test]
-fn the_standby_serves_in_place_of_the_active_slot_alone() {
+fn fails_over_only_from_active_slot() {
     let name = |name: &str| name.parse::<SlotName>().expect("a name");
     let (a, b) = (name("a"), name("b"));
     let table = SlotTable::default().with_slot(&a, slot(1)).and_then(|t| t.with_slot(&b, slot(2)));
-    let active = table.and_then(|t| t.with_active(&a)).expect("both are there");
-    assert_eq!(active.instead_of(&a), None);
-    let table = active.with_standby(&b).expect("it is there");
-    assert_eq!(table.instead_of(&a), Some((&b, slot(2).address)));
-    assert_eq!(table.instead_of(&b), None);
-    let drained = table.without_standby(&b).expect("it is not live");
-    assert_eq!(drained.instead_of(&a), None);
+    let active = table.and_then(|t| t.with_active(&a)).expect("both slots exist");
+    assert_eq!(active.failover_for(&a), None);
+    let table = active.with_standby(&b).expect("slot b exists");
+    assert_eq!(table.failover_for(&a), Some((&b, slot(2).address)));
+    assert_eq!(table.failover_for(&b), None);
+    let drained = table.without_standby(&b).expect("slot b is not live");
+    assert_eq!(drained.failover_for(&a), None);
 }
 
 #[test]
-fn what_is_not_there_or_no_slot_is_refused() {
+fn rejects_unknown_and_invalid_slots() {
     check(
         "flip a\ndrain a\nset A 1\nset -a 1\nset a_b 1\nset a 0",
         expect![[r#"
             flip a: there is no slot a
             drain a: there is no slot a
-            set A 1: a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not "A"
-            set -a 1: a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not "-a"
-            set a_b 1: a slot's name has 1 to 63 lower-case letters, digits and inner hyphens, not "a_b"
-            set a 0: port 0 of slot a is no address to connect to
+            set A 1: a slot name must be 1 to 63 lowercase letters, digits or inner hyphens, got "A"
+            set -a 1: a slot name must be 1 to 63 lowercase letters, digits or inner hyphens, got "-a"
+            set a_b 1: a slot name must be 1 to 63 lowercase letters, digits or inner hyphens, got "a_b"
+            set a 0: the port of slot a must not be 0
         "#]],
     );
 }
 
 #[test]
-fn slots_and_their_facts_are_limited() {
+fn limits_slot_count_and_field_length() {
     let mut table = SlotTable::default();
-    for at in 0..limits::SLOTS_MAX {
-        let name = format!("s{at}").parse().expect("a name");
+    for i in 0..limits::SLOTS_MAX {
+        let name = format!("s{i}").parse().expect("a name");
         table = table.with_slot(&name, slot(1)).expect("there is room");
     }
     let name: SlotName = "more".parse().expect("a name");
-    assert_eq!(table.with_slot(&name, slot(1)), Err(Refused::Full { max: limits::SLOTS_MAX }));
-    let long = Slot { store: "x".repeat(limits::SLOT_FACT_BYTES_MAX + 1), ..slot(1) };
+    assert_eq!(table.with_slot(&name, slot(1)), Err(SlotError::Full { max: limits::SLOTS_MAX }));
+    let long = Slot { store: "x".repeat(limits::SLOT_FIELD_BYTES_MAX + 1), ..slot(1) };
     let lines = Slot { binary: "a\nb".into(), ..slot(1) };
-    for unfit in [long, lines] {
-        let refused = SlotTable::default().with_slot(&name, unfit);
-        assert!(matches!(refused, Err(Refused::Fact { .. })), "{refused:?}");
+    for invalid in [long, lines] {
+        let error = SlotTable::default().with_slot(&name, invalid);
+        assert!(matches!(error, Err(SlotError::InvalidField { .. })), "{error:?}");
     }
 }

@@ -1,8 +1,8 @@
-//! The front over real sockets of 127.0.0.1.
+//! Integration tests for the front, using real loopback sockets.
 
 mod control;
 mod copying;
-mod death;
+mod failures;
 mod flip;
 mod rig;
 mod start;

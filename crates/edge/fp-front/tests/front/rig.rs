@@ -1,4 +1,4 @@
-//! Slots that answer with their name and an echo, and a front before them.
+//! The test rig: a front with echo servers as its slots.
 
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddr;
@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use fp_front::control::{Client, SlotFacts, Status};
-use fp_front::{Front, FrontOptions, Kind, Running, SlotName, limits};
+use fp_front::control::{Client, FrontStatus, SlotSpec};
+use fp_front::{Front, FrontHandle, FrontOptions, ServerKind, SlotName, limits};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// What nothing here takes on a machine that works.
-pub const LONG: Duration = Duration::from_secs(20);
+/// A generous timeout that only expires if a test hangs.
+pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A server that greets with its tag and sends back what it gets.
+/// A server that sends a one-byte tag as a greeting and then echoes its input.
 pub struct Echo {
     pub address: SocketAddr,
     task: JoinHandle<()>,
@@ -51,8 +51,8 @@ async fn echo(mut stream: TcpStream, tag: u8) -> io::Result<()> {
 }
 
 pub struct Rig {
-    pub folder: TempDir,
-    pub running: Running,
+    pub dir: TempDir,
+    pub running: FrontHandle,
     pub control: Client,
 }
 
@@ -65,19 +65,19 @@ impl Rig {
         Self::with(|options| FrontOptions { connections, ..options }).await
     }
 
-    pub async fn failing_over() -> Self {
+    pub async fn with_failover() -> Self {
         Self::with(|options| FrontOptions { fail_over: true, ..options }).await
     }
 
     async fn with(change: impl FnOnce(FrontOptions) -> FrontOptions) -> Self {
-        let folder = tempfile::tempdir().expect("a folder");
-        let options = change(options(folder.path()));
+        let dir = tempfile::tempdir().expect("a directory");
+        let options = change(options(dir.path()));
         let running = Front::start(options).await.expect("start");
-        let control = Client::new(folder.path());
-        Self { folder, running, control }
+        let control = Client::new(dir.path());
+        Self { dir, running, control }
     }
 
-    /// A front whose slots are `a` and `b`, with `a` live.
+    /// Starts a front with the slots `a` and `b`, and makes `a` live.
     pub async fn with_echoes() -> (Self, Echo, Echo) {
         let rig = Self::start().await;
         let (a, b) = (Echo::start(b'a').await, Echo::start(b'b').await);
@@ -87,11 +87,11 @@ impl Rig {
         (rig, a, b)
     }
 
-    pub async fn set(&self, slot: &str, address: SocketAddr) -> Status {
-        self.control.set(facts(slot, address)).await.expect("set")
+    pub async fn set(&self, slot: &str, address: SocketAddr) -> FrontStatus {
+        self.control.set(slot_spec(slot, address)).await.expect("set")
     }
 
-    pub async fn flip(&self, slot: &str) -> Status {
+    pub async fn flip(&self, slot: &str) -> FrontStatus {
         self.control.flip(&name(slot)).await.expect("flip")
     }
 
@@ -99,13 +99,13 @@ impl Rig {
         TcpStream::connect(self.running.address()).await.expect("connect")
     }
 
-    /// A connection that has been greeted, and by whom.
-    pub async fn greeted(&self) -> (TcpStream, u8) {
-        greeted(self.running.address()).await.expect("a greeting")
+    /// Connects through the front. Returns the stream and the tag of the slot it reached.
+    pub async fn connect_and_read_tag(&self) -> (TcpStream, u8) {
+        connect_and_read_tag(self.running.address()).await.expect("a greeting")
     }
 }
 
-/// A front as a process of its own, killed at the end.
+/// A front in a separate process, which is killed on drop.
 pub struct Process {
     pub child: Child,
     pub address: SocketAddr,
@@ -116,7 +116,7 @@ impl Process {
         let mut child = command.stdout(Stdio::piped()).spawn().expect("the example is built");
         let mut line = String::new();
         let out = child.stdout.take().expect("a pipe");
-        BufReader::new(out).read_line(&mut line).expect("it prints its address");
+        BufReader::new(out).read_line(&mut line).expect("the front prints its address");
         Self { child, address: line.trim().parse().expect("an address") }
     }
 
@@ -133,24 +133,24 @@ impl Drop for Process {
     }
 }
 
-/// `cargo test` builds the examples beside the tests.
-pub fn program() -> PathBuf {
-    let me = std::env::current_exe().expect("a path");
-    me.ancestors().nth(2).expect("a target folder").join("examples/front")
+/// Returns the path of the `front` example, which `cargo test` builds along with the tests.
+pub fn front_binary() -> PathBuf {
+    let test_binary = std::env::current_exe().expect("a path");
+    test_binary.ancestors().nth(2).expect("the target directory").join("examples/front")
 }
 
-pub fn front(folder: &Path, listen: SocketAddr) -> Command {
-    let mut command = Command::new(program());
-    command.arg(folder).arg(listen.to_string());
+pub fn front_command(dir: &Path, listen: SocketAddr) -> Command {
+    let mut command = Command::new(front_binary());
+    command.arg(dir).arg(listen.to_string());
     command
 }
 
-pub fn options(folder: &Path) -> FrontOptions {
+pub fn options(dir: &Path) -> FrontOptions {
     FrontOptions {
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
-        folder: folder.to_owned(),
-        connections: limits::CONNECTIONS_WANTED,
-        drain: LONG,
+        dir: dir.to_owned(),
+        connections: limits::CONNECTIONS_DEFAULT,
+        drain: TIMEOUT,
         take: false,
         fail_over: false,
         inherited: None,
@@ -159,41 +159,41 @@ pub fn options(folder: &Path) -> FrontOptions {
 }
 
 pub fn name(slot: &str) -> SlotName {
-    slot.parse().expect("a slot's name")
+    slot.parse().expect("a valid slot name")
 }
 
-pub fn facts(slot: &str, address: SocketAddr) -> SlotFacts {
-    SlotFacts {
+pub fn slot_spec(slot: &str, address: SocketAddr) -> SlotSpec {
+    SlotSpec {
         slot: name(slot),
         address,
-        kind: Kind::Ferroplane,
+        kind: ServerKind::Ferroplane,
         binary: "/usr/bin/ferroplane".into(),
         store: "memory://".into(),
         invocation_id: None,
     }
 }
 
-pub async fn greeted(address: SocketAddr) -> io::Result<(TcpStream, u8)> {
+pub async fn connect_and_read_tag(address: SocketAddr) -> io::Result<(TcpStream, u8)> {
     let mut stream = TcpStream::connect(address).await?;
     let mut tag = [0];
     stream.read_exact(&mut tag).await?;
     Ok((stream, tag[0]))
 }
 
-/// Sends bytes and gets them back, all of them, in order.
+/// Sends `n_bytes` and checks that they are echoed back unchanged.
 pub async fn roundtrip(stream: &mut TcpStream, n_bytes: usize, seed: u8) -> io::Result<()> {
     let sent = pattern(n_bytes, seed);
     let mut got = vec![0; n_bytes];
     let (mut read, mut write) = stream.split();
     let both = async { tokio::try_join!(write.write_all(&sent), read.read_exact(&mut got)) };
-    timeout(LONG, both).await??;
+    timeout(TIMEOUT, both).await??;
     match got == sent {
         true => Ok(()),
-        false => Err(io::Error::other("other bytes came back")),
+        false => Err(io::Error::other("the echoed bytes differ")),
     }
 }
 
-/// Bytes in which a piece that is lost, doubled or moved shows.
+/// Returns pseudorandom bytes, so that lost, duplicated or reordered data is detected.
 pub fn pattern(n_bytes: usize, seed: u8) -> Vec<u8> {
     let mut state = u64::from(seed) + 1;
     let mut bytes = Vec::with_capacity(n_bytes + 8);
@@ -205,12 +205,12 @@ pub fn pattern(n_bytes: usize, seed: u8) -> Vec<u8> {
     bytes
 }
 
-/// Waits for what comes to be true by itself.
-pub async fn eventually(what: &str, mut is: impl AsyncFnMut() -> bool) {
-    let waited = timeout(LONG, async {
-        while !is().await {
+/// Polls until `condition` holds. Panics on timeout.
+pub async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
+    let waited = timeout(TIMEOUT, async {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     });
-    waited.await.unwrap_or_else(|_| panic!("{what}"));
+    waited.await.unwrap_or_else(|_| panic!("{description}"));
 }

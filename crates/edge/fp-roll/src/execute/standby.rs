@@ -1,4 +1,4 @@
-//! The standby: a second slot that is kept ready.
+//! The steps that stop the old standby and start the new one.
 
 use fp_base::error_chain;
 
@@ -7,31 +7,31 @@ use crate::config::Config;
 use crate::error::Error;
 
 impl Execution<'_> {
-    /// Ends the one of the rolls before. No client is connected to it.
-    pub(super) fn cool(&mut self) -> Result<(), Error> {
+    /// Stops the previous roll's standby. No clients are connected to it.
+    pub(super) fn stop_standby(&mut self) -> Result<(), Error> {
         if let Some(slot) = &self.journal.cool {
-            // The front must not fail over to a slot that ends.
+            // The front must not fail over to a slot that is shutting down.
             if self.cx.status()?.slots.contains_key(slot) {
                 self.cx.runtime.block_on(self.cx.front.drain(slot, None))?;
             }
             self.slots.stop(slot)?;
         }
-        // Also a roll that goes back has none from here on.
+        // Record this now, because the standby stays stopped even after a rollback.
         let path = self.cx.layout.config();
-        if let Some(kept) = Config::read(&path)? {
-            Config { warm: None, ..kept }.write(&path)?;
+        if let Some(saved) = Config::read(&path)? {
+            Config { warm: None, ..saved }.write(&path)?;
         }
         self.journal.done.cooled = true;
         Ok(())
     }
 
-    /// Starts the standby of this roll. A failure is only a warning.
-    pub(super) fn warm(&mut self) -> Result<(), Error> {
+    /// Starts the new standby. A failure only produces a warning.
+    pub(super) fn start_standby(&mut self) -> Result<(), Error> {
         let Some(slot) = &self.journal.warm else { return Ok(()) };
         let new = &self.journal.new;
         let started = self.slots.start_standby(slot, &new.slot, &new.program);
         if let Err(error) = &started {
-            self.cx.events.warning(&format!("there is no standby: {}", error_chain(error)));
+            self.cx.events.warning(&format!("cannot start the standby: {}", error_chain(error)));
             self.slots.stop(slot)?;
         }
         self.journal.done.warmed = Some(started.is_ok());

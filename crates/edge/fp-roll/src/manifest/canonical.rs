@@ -1,20 +1,23 @@
-//! The hash of a bootstrap object: the same whether it is taken from a program or from a store.
+//! Hashes a bootstrap object so that the copy embedded in a binary and the stored copy have the
+//! same hash.
 //!
-//! Left out of it is what changes neither the meaning of stored bytes nor what a controller reads
-//! of a specification:
+//! The hash excludes fields that affect neither the meaning of stored data nor how controllers read
+//! the spec:
 //!
-//! - `metadata` and `status`: the server and its controllers fill them in, and ours say
-//!   `bootstrap.kcp.io/create-only` where a Go kcp's do not. The name is beside the hash;
-//! - the descriptions in schemas and of columns, which ours do not have;
-//! - what defaulting and controllers put into a specification ([`is_filled_in`]).
+//! - `metadata` and `status`, which the server and its controllers fill in. Ferroplane also sets
+//!   `bootstrap.kcp.io/create-only` on objects where Go kcp does not. The manifest records the name
+//!   separately.
+//! - Descriptions of schemas and printer columns, which Ferroplane omits.
+//! - Spec fields that are set by defaulting or by controllers ([`is_defaulted`]).
 
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-/// How deep a schema is looked into for descriptions; deeper ones stay. Parsing ends at 128 levels.
+/// The maximum schema depth at which descriptions are removed. The JSON parser also stops at 128
+/// levels.
 const DEPTH_MAX: u32 = 128;
 
-/// `sha256:<hex>` of what matters of an object, as JSON with sorted keys and without spaces.
+/// Returns `sha256:<hex>` of an object's relevant fields, encoded as compact JSON with sorted keys.
 pub fn hash(object: &Map<String, Value>) -> String {
     let text = Value::Object(canonical(object)).to_string();
     format!("sha256:{}", hex::encode(Sha256::digest(text)))
@@ -25,9 +28,9 @@ fn canonical(object: &Map<String, Value>) -> Map<String, Value> {
     out.retain(|key, _| key != "metadata" && key != "status");
     let kind = out.get("kind").and_then(Value::as_str).unwrap_or_default().to_owned();
     let Some(Value::Object(spec)) = out.get_mut("spec") else { return out };
-    spec.retain(|field, value| !is_filled_in(&kind, field, value));
+    spec.retain(|field, value| !is_defaulted(&kind, field, value));
     if let Some(Value::Array(versions)) = spec.get_mut("versions") {
-        versions.iter_mut().for_each(without_descriptions);
+        versions.iter_mut().for_each(strip_version_descriptions);
     }
     if *spec == Map::new() {
         out.remove("spec");
@@ -35,8 +38,8 @@ fn canonical(object: &Map<String, Value>) -> Map<String, Value> {
     out
 }
 
-/// Whether a server fills a field of `spec` in with that value where nobody has set it.
-fn is_filled_in(kind: &str, field: &str, value: &Value) -> bool {
+/// Returns whether the server would set this `spec` field to `value` if it were unset.
+fn is_defaulted(kind: &str, field: &str, value: &Value) -> bool {
     match (kind, field) {
         ("APIExport", "identity") | ("Namespace", "finalizers") => true,
         ("APIResourceSchema", "nameValidation") => value == "DNS1123Subdomain",
@@ -45,8 +48,9 @@ fn is_filled_in(kind: &str, field: &str, value: &Value) -> bool {
     }
 }
 
-/// A version of a CRD or of an APIResourceSchema, whose schema stands one level higher.
-fn without_descriptions(version: &mut Value) {
+/// Removes the descriptions from one version of a CRD or APIResourceSchema. An APIResourceSchema
+/// has no `openAPIV3Schema` wrapper around its schema.
+fn strip_version_descriptions(version: &mut Value) {
     if let Some(Value::Array(columns)) = version.get_mut("additionalPrinterColumns") {
         columns.iter_mut().filter_map(Value::as_object_mut).for_each(|column| {
             column.remove("description");
@@ -54,23 +58,26 @@ fn without_descriptions(version: &mut Value) {
     }
     let Some(schema) = version.get_mut("schema") else { return };
     match schema.get_mut("openAPIV3Schema") {
-        Some(inner) => describe_nothing(inner, DEPTH_MAX),
-        None => describe_nothing(schema, DEPTH_MAX),
+        Some(inner) => strip_schema_descriptions(inner, DEPTH_MAX),
+        None => strip_schema_descriptions(schema, DEPTH_MAX),
     }
 }
 
-/// Descriptions stand in schemas only: a property or a default of that name stays.
-fn describe_nothing(schema: &mut Value, depth: u32) {
+/// Removes the `description` keyword recursively. A property or a key in a default value with that
+/// name is kept.
+fn strip_schema_descriptions(schema: &mut Value, depth: u32) {
     let Some(schema) = schema.as_object_mut().filter(|_| depth > 0) else { return };
     schema.remove("description");
     for (key, value) in schema {
         match (key.as_str(), value) {
             ("properties", Value::Object(properties)) => {
-                properties.values_mut().for_each(|s| describe_nothing(s, depth - 1));
+                properties.values_mut().for_each(|s| strip_schema_descriptions(s, depth - 1));
             }
-            ("items" | "additionalProperties" | "not", inner) => describe_nothing(inner, depth - 1),
+            ("items" | "additionalProperties" | "not", inner) => {
+                strip_schema_descriptions(inner, depth - 1)
+            }
             ("allOf" | "anyOf" | "oneOf", Value::Array(all)) => {
-                all.iter_mut().for_each(|s| describe_nothing(s, depth - 1));
+                all.iter_mut().for_each(|s| strip_schema_descriptions(s, depth - 1));
             }
             _ => {}
         }
@@ -83,8 +90,8 @@ mod tests {
     use serde_json::json;
 
     fn check(a: Value, b: Value, same: bool) {
-        let of = |value: &Value| hash(value.as_object().expect("an object"));
-        assert_eq!(of(&a) == of(&b), same, "{a} {b}");
+        let hash_of = |value: &Value| hash(value.as_object().expect("an object"));
+        assert_eq!(hash_of(&a) == hash_of(&b), same, "{a} {b}");
     }
 
     fn schema(schema: Value) -> Value {
@@ -92,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn text_and_digest_are_fixed() {
+    fn canonical_form_and_hash_are_stable() {
         let object = json!({"kind": "ClusterRole", "apiVersion": "v1", "rules": [{"b": 1, "a": "ü"}],
             "metadata": {"name": "x"}, "status": {}});
         let object = object.as_object().expect("an object");
@@ -107,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_fills_in_does_not_count() {
+    fn ignores_defaulted_fields() {
         let with = |kind: &str, spec: Value| json!({"kind": kind, "spec": spec});
         check(
             with("Namespace", json!({"finalizers": ["kubernetes"]})),
@@ -126,19 +133,20 @@ mod tests {
     }
 
     #[test]
-    fn descriptions_do_not_count_where_they_describe() {
-        let of = |name: &str, value: Value| {
+    fn ignores_only_description_keywords() {
+        let schema_with = |name: &str, value: Value| {
             schema(json!({"properties": {"a": {"items": {name: value, "type": "object"}}}}))
         };
-        check(of("description", json!("x")), of("description", json!("y")), true);
+        check(schema_with("description", json!("x")), schema_with("description", json!("y")), true);
         check(
-            of("default", json!({"description": "x"})),
-            of("default", json!({"description": "y"})),
+            schema_with("default", json!({"description": "x"})),
+            schema_with("default", json!({"description": "y"})),
             false,
         );
-        let property = |kind: &str| of("properties", json!({"description": {"type": kind}}));
+        let property =
+            |kind: &str| schema_with("properties", json!({"description": {"type": kind}}));
         check(property("string"), property("integer"), false);
-        check(of("maxItems", json!(1)), of("maxItems", json!(2)), false);
+        check(schema_with("maxItems", json!(1)), schema_with("maxItems", json!(2)), false);
         let crd = |text: &str| {
             json!({"spec": {"versions": [{
                 "additionalPrinterColumns": [{"name": "A", "description": text}],

@@ -1,15 +1,15 @@
-//! In what two manifests differ.
+//! Compares two storage manifests.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use super::Manifest;
 
-/// One thing that the two programs of a pair write otherwise. Displays as one line.
+/// One difference between two manifests. It is displayed as a single line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     pub subject: Subject,
-    /// What the old program says of it; `None`: it does not know it.
+    /// The value in the old manifest, or `None` if it has no such entry.
     pub old: Option<String>,
     pub new: Option<String>,
 }
@@ -43,8 +43,8 @@ impl fmt::Display for Difference {
     }
 }
 
-/// All of them: the table, then resources, schemas and objects, each by name. Empty when both may
-/// live on one store.
+/// Returns all differences: the table first, then resources, schemas and objects, each sorted by
+/// name. The result is empty if both binaries can share a store.
 pub fn differences(old: &Manifest, new: &Manifest) -> Vec<Difference> {
     let mut out = Vec::new();
     if old.table != new.table {
@@ -68,14 +68,14 @@ fn compare<T: PartialEq + fmt::Display>(
         let side = |side: Option<&T>| side.map(T::to_string);
         out.push(Difference { subject: subject(name.clone()), old: side(old), new: side(new) });
     };
-    for (name, was) in old {
-        let is = new.get(name);
-        if is != Some(was) {
-            push(name, Some(was), is);
+    for (name, old_value) in old {
+        let new_value = new.get(name);
+        if new_value != Some(old_value) {
+            push(name, Some(old_value), new_value);
         }
     }
-    for (name, is) in new.iter().filter(|(name, _)| !old.contains_key(*name)) {
-        push(name, None, Some(is));
+    for (name, new_value) in new.iter().filter(|(name, _)| !old.contains_key(*name)) {
+        push(name, None, Some(new_value));
     }
     out[before..].sort_by_cached_key(|difference| difference.subject.to_string());
 }
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn other_programs_that_write_the_same_do_not_differ() {
+    fn ignores_binary_kind_and_version() {
         let change = |new: &mut Manifest| {
             new.program = Program { kind: "kcp".into(), version: "v2".into() };
         };
@@ -130,8 +130,8 @@ mod tests {
         let change = |new: &mut Manifest| {
             new.table = 2;
             let workspaces = new.resources.get_mut("workspaces.tenancy.kcp.io");
-            workspaces.expect("is there").version = "v1beta1".into();
-            new.resources.get_mut("configmaps").expect("is there").codec = "json".into();
+            workspaces.expect("the resource exists").version = "v1beta1".into();
+            new.resources.get_mut("configmaps").expect("the resource exists").codec = "json".into();
             let extra = Codec { version: "v1".into(), codec: "json".into() };
             new.resources.insert("partitions.topology.kcp.io".into(), extra);
             new.schemas.clear();

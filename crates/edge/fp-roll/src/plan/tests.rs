@@ -1,20 +1,23 @@
-//! Every way through a roll: straight on, cut off after any step, failed at any step.
+//! Tests every path through a roll: success, an interruption after each step, and a failure at each
+//! step.
 
 use super::*;
 use crate::config::{Config, Program};
-use crate::journal::{Old, Spec};
+use crate::journal::{NewSlot, OldSlot};
 use expect_test::{Expect, expect};
-use fp_front::Kind;
+use fp_front::ServerKind;
 
 fn name(text: &str) -> SlotName {
     text.parse().expect("a name")
 }
 
-/// A roll from `a`, if there is one and whether it runs, to `b`.
+/// Returns the initial state of a roll from `a` to `b`. `old` is whether `a` is running, or `None`
+/// if there is no old slot.
 fn roll(old: Option<bool>, outage: bool) -> State {
-    let program = || Program { kind: Kind::Ferroplane, binary: "/f".into(), flags: Vec::new() };
-    let slot = old.map(|ran| Old { slot: name("a"), program: program(), ran });
-    let new = Spec { slot: name("b"), program: program() };
+    let program =
+        || Program { kind: ServerKind::Ferroplane, binary: "/f".into(), flags: Vec::new() };
+    let slot = old.map(|ran| OldSlot { slot: name("a"), program: program(), ran });
+    let new = NewSlot { slot: name("b"), program: program() };
     let config = Config {
         store: "sqlite:///s.db".into(),
         public_url: "https://h".into(),
@@ -25,43 +28,43 @@ fn roll(old: Option<bool>, outage: bool) -> State {
     };
     State {
         live: old.map(|_| name("a")),
-        old_runs: old == Some(true),
-        new_runs: false,
+        old_running: old == Some(true),
+        new_running: false,
         journal: Journal::new("1-2".into(), config, slot, new, outage),
     }
 }
 
-fn ends(step: &Step) -> bool {
-    matches!(step, Step::Finish | Step::FinishBack | Step::Abandon(_))
+fn is_final(step: &RollStep) -> bool {
+    matches!(step, RollStep::Finish | RollStep::FinishRollback | RollStep::Abandon(_))
 }
 
-/// The names of the steps from a state to the end.
+/// Returns the names of the steps from `state` to the end of the roll.
 fn steps(mut state: State) -> String {
     let mut names = Vec::new();
     for _ in 0..STEPS_MAX {
         let step = plan(&state);
         names.push(step.name());
-        if ends(&step) {
+        if is_final(&step) {
             return names.join(" ");
         }
-        succeed(&mut state, &step);
+        simulate_success(&mut state, &step);
     }
-    panic!("it does not end: {names:?}");
+    panic!("the roll does not terminate: {names:?}");
 }
 
-fn check(of: impl Fn(State) -> String, state: State, want: Expect) {
-    want.assert_eq(&of(state));
+fn check(render: impl Fn(State) -> String, state: State, expected: Expect) {
+    expected.assert_eq(&render(state));
 }
 
 #[test]
-fn straight_on() {
+fn plans_successful_rolls() {
     check(steps, roll(None, false), expect!["backup material start ready probe flip finish"]);
     check(
         steps,
         roll(Some(true), false),
         expect!["backup material start ready probe flip drain lease confirm retire finish"],
     );
-    // What does not run is not waited for.
+    // A dead old slot is not drained or waited for.
     check(
         steps,
         roll(Some(false), false),
@@ -72,54 +75,55 @@ fn straight_on() {
         roll(Some(true), true),
         expect!["drain retire backup material start ready lease probe flip finish"],
     );
-    let mut with_second = roll(Some(true), false);
-    with_second.journal.cool = Some(name("c"));
-    with_second.journal.warm = Some(name("d"));
+    let mut with_standby = roll(Some(true), false);
+    with_standby.journal.cool = Some(name("c"));
+    with_standby.journal.warm = Some(name("d"));
     check(
         steps,
-        with_second.clone(),
+        with_standby.clone(),
         expect![
             "backup material start ready probe flip cool drain lease confirm warm retire finish"
         ],
     );
-    with_second.journal.outage = true;
+    with_standby.journal.outage = true;
     check(
         steps,
-        with_second,
+        with_standby,
         expect!["cool drain retire backup material start ready lease probe flip warm finish"],
     );
-    // The second slot takes the place of a live one that died.
-    let mut takes_over = roll(Some(false), false);
-    takes_over.journal.warm = Some(name("d"));
-    takes_over.new_runs = true;
-    let done = &mut takes_over.journal.done;
+    // The standby replaces a dead live slot.
+    let mut promoted = roll(Some(false), false);
+    promoted.journal.warm = Some(name("d"));
+    promoted.new_running = true;
+    let done = &mut promoted.journal.done;
     (done.backed_up, done.material, done.begun, done.started) = (true, true, true, true);
-    check(steps, takes_over, expect!["ready flip probe warm finish"]);
+    check(steps, promoted, expect!["ready flip probe warm finish"]);
     let state = roll(Some(true), false);
     assert_eq!(outline(&state.journal).join(" "), steps(state));
 }
 
-/// After each step the roll is cut off before the step is noted down: what is planned then.
-fn cut_off(mut state: State) -> String {
+/// Interrupts the roll after each step, before the journal is written, and lists the steps that are
+/// planned on resume.
+fn interrupt_each_step(mut state: State) -> String {
     let mut out = String::new();
     loop {
         let step = plan(&state);
-        if ends(&step) {
+        if is_final(&step) {
             return out;
         }
         let mut after = state.clone();
-        succeed(&mut after, &step);
-        // What has happened has; the journal is the old one.
-        let again = State { journal: state.journal, ..after.clone() };
-        out += &format!("{}: {}\n", step.name(), steps(again));
+        simulate_success(&mut after, &step);
+        // The step took effect, but the journal does not record it.
+        let resumed = State { journal: state.journal, ..after.clone() };
+        out += &format!("{}: {}\n", step.name(), steps(resumed));
         state = after;
     }
 }
 
 #[test]
-fn cut_off_after_every_step() {
+fn resumes_after_every_step() {
     check(
-        cut_off,
+        interrupt_each_step,
         roll(Some(true), false),
         expect![[r#"
         backup: backup material start ready probe flip drain lease confirm retire finish
@@ -135,7 +139,7 @@ fn cut_off_after_every_step() {
     "#]],
     );
     check(
-        cut_off,
+        interrupt_each_step,
         roll(Some(true), true),
         expect![[r#"
         drain: drain retire backup material start ready lease probe flip finish
@@ -151,26 +155,26 @@ fn cut_off_after_every_step() {
     );
 }
 
-/// Each step fails: how the roll goes back. The step may have happened or not.
-fn failed(mut state: State) -> String {
+/// Fails each step, both before and after it takes effect, and lists the rollback steps.
+fn fail_each_step(mut state: State) -> String {
     let mut out = String::new();
     loop {
         let step = plan(&state);
-        if step.is_afterwards(&state.journal) {
+        if step.runs_after_success(&state.journal) {
             return out;
         }
         let mut after = state.clone();
-        succeed(&mut after, &step);
+        simulate_success(&mut after, &step);
         for mut failed in [state.clone(), State { journal: state.journal.clone(), ..after.clone() }]
         {
             failed.journal.failure = Some("x".into());
-            if step == Step::Drain {
-                failed.journal.done.end = Some(End::Meant);
+            if step == RollStep::Drain {
+                failed.journal.done.end = Some(ShutdownState::Meant);
             }
-            if step == Step::Start {
+            if step == RollStep::Start {
                 failed.journal.done.begun = true;
             }
-            if matches!(step, Step::Probe | Step::Confirm) {
+            if matches!(step, RollStep::Probe | RollStep::Confirm) {
                 failed.journal.done.probe = Some("roll-1-2".into());
             }
             let line = format!("{}: {}\n", step.name(), steps(failed));
@@ -183,9 +187,9 @@ fn failed(mut state: State) -> String {
 }
 
 #[test]
-fn failed_at_every_step() {
+fn rolls_back_from_every_step() {
     check(
-        failed,
+        fail_each_step,
         roll(None, false),
         expect![[r#"
             backup: finish-back
@@ -199,7 +203,7 @@ fn failed_at_every_step() {
         "#]],
     );
     check(
-        failed,
+        fail_each_step,
         roll(Some(true), false),
         expect![[r#"
             backup: finish-back
@@ -216,7 +220,7 @@ fn failed_at_every_step() {
         "#]],
     );
     check(
-        failed,
+        fail_each_step,
         roll(Some(true), true),
         expect![[r#"
             drain: end-old start-old ready-old flip-back finish-back
@@ -235,27 +239,34 @@ fn failed_at_every_step() {
 }
 
 #[test]
-fn a_slot_that_ends_takes_the_roll_back() {
+fn rolls_back_if_new_slot_exits() {
     let mut state = roll(Some(true), false);
-    for step in [Step::Backup, Step::Material, Step::Start, Step::Ready, Step::Probe, Step::Flip] {
-        succeed(&mut state, &step);
+    for step in [
+        RollStep::Backup,
+        RollStep::CopyKeyMaterial,
+        RollStep::Start,
+        RollStep::Ready,
+        RollStep::Probe,
+        RollStep::Flip,
+    ] {
+        simulate_success(&mut state, &step);
     }
-    state.new_runs = false;
-    assert_eq!(plan(&state), Step::Abandon("slot b has ended".into()));
+    state.new_running = false;
+    assert_eq!(plan(&state), RollStep::Abandon("slot b has exited".into()));
 }
 
-/// A crash on the way back: each step is planned again, and it ends the same.
+/// An interrupted rollback repeats the unrecorded step and reaches the same result.
 #[test]
-fn cut_off_on_the_way_back() {
+fn resumes_interrupted_rollback() {
     let mut state = roll(Some(true), false);
-    while plan(&state) != Step::Confirm {
+    while plan(&state) != RollStep::Confirm {
         let step = plan(&state);
-        succeed(&mut state, &step);
+        simulate_success(&mut state, &step);
     }
     state.journal.failure = Some("x".into());
     state.journal.done.probe = Some("roll-1-2".into());
     check(
-        cut_off,
+        interrupt_each_step,
         state,
         expect![[r#"
         end-old: end-old start-old ready-old flip-back stop-new sweep finish-back

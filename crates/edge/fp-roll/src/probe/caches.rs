@@ -1,7 +1,7 @@
 //! Starts the watch caches of a Go kcp before clients arrive.
 //!
-//! It starts the cache of a custom resource at the first request for it, and cannot watch from an
-//! earlier revision. Informers that come from the old slot would get 429 and then list again.
+//! Go kcp starts a custom resource's cache on the first request for it, and cannot watch from an
+//! earlier revision. Informers that move over from the old slot would get a 429 and then relist.
 
 use std::collections::HashSet;
 use std::time::Instant;
@@ -18,7 +18,7 @@ const BINDINGS: &str = "apis.kcp.io/v1alpha2/apibindings?limit=200";
 impl Prober {
     /// Lists each custom resource once. Returns false if the time ran out first.
     pub fn start_watch_caches(&self) -> Result<bool, Error> {
-        let (token, began) = (self.token(SHARD_ADMIN)?, Instant::now());
+        let (token, start) = (self.token(SHARD_ADMIN)?, Instant::now());
         let mut seen = HashSet::new();
         for list in [CRDS, BINDINGS] {
             let mut next = Some(String::new());
@@ -27,12 +27,12 @@ impl Prober {
                     .client
                     .get(&format!("/clusters/*/apis/{list}&continue={after}"), Some(&token))?;
                 for (uid, path) in array(&page["items"]).iter().flat_map(resources) {
-                    if began.elapsed() > limits::WATCH_CACHES_TIMEOUT {
+                    if start.elapsed() > limits::WATCH_CACHES_TIMEOUT {
                         return Ok(false);
                     }
                     if seen.insert(uid.to_owned()) {
                         // Even a 429 starts the cache.
-                        let _ = self.quick.get(&path, Some(&token));
+                        let _ = self.quick_client.get(&path, Some(&token));
                     }
                 }
                 next =
@@ -43,7 +43,7 @@ impl Prober {
     }
 }
 
-/// For each resource that a CRD or an APIBinding provides: the UID of its definition, and its path.
+/// Returns the definition UID and list path of each resource that a CRD or APIBinding provides.
 fn resources(object: &Value) -> Vec<(&str, String)> {
     let cluster = text(&object["metadata"]["annotations"]["kcp.io/cluster"]);
     let path = |parts: [&Value; 3]| {

@@ -1,50 +1,50 @@
-//! The lock of a slot, taken as its process takes it.
+//! Tests for slot processes. They take the slot's lock themselves instead of starting a server.
 
 use super::*;
 use expect_test::expect;
 
-fn process(folder: &Path) -> Process {
-    Process { folder: folder.to_owned(), role: Role::Server }
+fn process(dir: &Path) -> Process {
+    Process { dir: dir.to_owned(), role: Role::Server }
 }
 
 #[test]
 fn a_slot_runs_while_its_lock_is_held() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let process = process(folder.path());
-    assert!(!process.runs().expect("there is no lock"));
-    let lock = File::create(process.file("lock")).expect("make the lock");
-    assert!(!process.runs().expect("nobody holds it"));
-    flock(&lock, FlockOperation::NonBlockingLockExclusive).expect("hold it");
-    assert!(process.runs().expect("it is held"));
-    assert!(!process.wait(Duration::ZERO).expect("it is held"));
-    // What it holds is not known before it has said so, and it is not signalled.
+    let dir = tempfile::tempdir().expect("a directory");
+    let process = process(dir.path());
+    assert!(!process.is_running().expect("there is no lock"));
+    let lock = File::create(process.file("lock")).expect("create the lock file");
+    assert!(!process.is_running().expect("the lock is free"));
+    flock(&lock, FlockOperation::NonBlockingLockExclusive).expect("take the lock");
+    assert!(process.is_running().expect("the lock is held"));
+    assert!(!process.wait(Duration::ZERO).expect("the lock is held"));
+    // Until the process record is written, the pid is unknown and no signal is sent.
     assert_eq!(process.pid().expect("no record"), None);
     process.signal(Signal::KILL).expect("nothing to signal");
     drop(lock);
-    assert!(process.wait(Duration::ZERO).expect("it is free"));
+    assert!(process.wait(Duration::ZERO).expect("the lock is free"));
 }
 
 #[test]
-fn a_pid_that_was_given_again_is_not_signalled() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let process = process(folder.path());
-    let lock = File::create(process.file("lock")).expect("make the lock");
-    flock(&lock, FlockOperation::NonBlockingLockExclusive).expect("hold it");
+fn does_not_signal_reused_pid() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let process = process(dir.path());
+    let lock = File::create(process.file("lock")).expect("create the lock file");
+    flock(&lock, FlockOperation::NonBlockingLockExclusive).expect("take the lock");
     let pid = std::process::id();
-    let start_ticks = start_of(pid).expect("this process runs") + 1;
-    let program = FileId::of(Path::new("/proc/self/exe")).expect("it is there");
+    let start_ticks = read_start_ticks(pid).expect("this process is running") + 1;
+    let program = FileId::of(Path::new("/proc/self/exe")).expect("the file exists");
     let record = Record { pid, start_ticks, log_begins: 0, program: program.clone() };
     files::write_document(&process.file("json"), FORMAT, VERSION, &record).expect("write");
-    assert!(matches!(process.signal(Signal::KILL), Err(Error::Other { .. })));
+    assert!(matches!(process.signal(Signal::KILL), Err(Error::PidReused { .. })));
     let record = Record { pid: i32::MAX as u32, start_ticks, log_begins: 0, program };
     files::write_document(&process.file("json"), FORMAT, VERSION, &record).expect("write");
     process.signal(Signal::KILL).expect("there is no such process");
 }
 
 #[test]
-fn last_words_are_the_reason() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let process = process(folder.path());
+fn extracts_error_and_ready_url_from_log() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let process = process(dir.path());
     let mut out = String::new();
     for log in [
         "",
@@ -53,7 +53,7 @@ fn last_words_are_the_reason() {
         "Ready at http://127.0.0.1:1 on sqlite://x\nReady at http://127.0.0.1:2 on sqlite://x\n",
     ] {
         std::fs::write(process.log(), log).expect("write");
-        out += &format!("{:?} {:?}\n", process.last_words(), process.says_ready_at());
+        out += &format!("{:?} {:?}\n", process.last_error_suffix(), process.ready_url());
     }
     expect![[r#"
         "" None

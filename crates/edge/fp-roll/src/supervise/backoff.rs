@@ -1,4 +1,4 @@
-//! Spaces out repairs that fail or do not last, so that a crash loop costs little.
+//! Exponential backoff for repairs, which keeps a crash loop cheap.
 
 use std::time::{Duration, Instant};
 
@@ -7,27 +7,28 @@ use crate::limits;
 
 #[derive(Default)]
 pub struct Backoff {
-    last_ended: Option<Instant>,
-    pause: Duration,
+    last_finished: Option<Instant>,
+    delay: Duration,
 }
 
 impl Backoff {
-    /// Runs a repair, or skips it if the pause is not over.
+    /// Runs a repair, or skips it if the backoff delay has not elapsed.
     pub fn run(&mut self, repair: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
-        let waited = self.last_ended.map_or(Duration::MAX, |ended| ended.elapsed());
-        if waited < self.pause {
+        let waited = self.last_finished.map_or(Duration::MAX, |finished| finished.elapsed());
+        if waited < self.delay {
             return Ok(());
         }
         let outcome = repair();
-        *self = Self { last_ended: Some(Instant::now()), pause: next_pause(self.pause, waited) };
+        *self = Self { last_finished: Some(Instant::now()), delay: next_delay(self.delay, waited) };
         outcome
     }
 }
 
-/// A repair that was due as soon as the last pause was over is part of a loop.
-fn next_pause(pause: Duration, waited: Duration) -> Duration {
-    match waited < pause + limits::STABLE {
-        true => (2 * pause).clamp(limits::BACKOFF_FIRST, limits::BACKOFF_MAX),
+/// Doubles the delay if a repair was needed soon after the last delay elapsed, which indicates a
+/// crash loop. Otherwise resets it.
+fn next_delay(delay: Duration, waited: Duration) -> Duration {
+    match waited < delay + limits::STABLE_AFTER {
+        true => (2 * delay).clamp(limits::BACKOFF_FIRST, limits::BACKOFF_MAX),
         false => Duration::ZERO,
     }
 }
@@ -37,11 +38,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_in_a_loop_and_end_with_it() {
-        let in_loop = |pause: &Duration| Some(next_pause(*pause, *pause + limits::SUPERVISE_EVERY));
-        let pauses = std::iter::successors(Some(Duration::ZERO), in_loop).take(9);
-        let millis: Vec<_> = pauses.map(|pause| pause.as_millis()).collect();
+    fn delay_grows_during_crash_loop_then_resets() {
+        let in_loop =
+            |delay: &Duration| Some(next_delay(*delay, *delay + limits::SUPERVISE_INTERVAL));
+        let delays = std::iter::successors(Some(Duration::ZERO), in_loop).take(9);
+        let millis: Vec<_> = delays.map(|delay| delay.as_millis()).collect();
         assert_eq!(millis, [0, 250, 500, 1000, 2000, 4000, 8000, 10_000, 10_000]);
-        assert_eq!(next_pause(limits::BACKOFF_MAX, Duration::from_secs(60)), Duration::ZERO);
+        assert_eq!(next_delay(limits::BACKOFF_MAX, Duration::from_secs(60)), Duration::ZERO);
     }
 }

@@ -1,13 +1,13 @@
-//! Observes the slots, and carries out what [`super::plan`] decides.
+//! Observes the slots and carries out the repair chosen by [`super::plan`].
 
 use std::io::ErrorKind;
 use std::net::TcpStream;
 
-use fp_front::control::Status;
-use fp_front::{Kind, SlotName};
+use fp_front::control::FrontStatus;
+use fp_front::{ServerKind, SlotName};
 
 use super::backoff::Backoff;
-use super::plan::{Interrupted, Repair, Seen, plan};
+use super::plan::{InterruptedRoll, ObservedState, Repair, plan};
 use crate::config::{Config, Program};
 use crate::context::Context;
 use crate::error::Error;
@@ -17,11 +17,12 @@ use crate::process::Role;
 use crate::slots::Slots;
 use crate::{begin, limits, lock, program};
 
-/// A standby that keeps failing must not delay the restart of the live slot.
+/// Runs repairs. The two backoffs are separate, so that a failing standby does not delay restarting
+/// the live slot.
 #[derive(Default)]
 pub struct Repairs {
-    of_live: Backoff,
-    of_standby: Backoff,
+    live_backoff: Backoff,
+    standby_backoff: Backoff,
 }
 
 impl Repairs {
@@ -43,20 +44,20 @@ impl Repairs {
         let program = program::last_rolled(&cx.layout, &slots.config.program);
         match (plan(&observe(&slots, &front, live, journal.as_ref())?), journal) {
             (Some(Repair::MakeLive(slot)), _) => {
-                self.of_live.run(|| make_live(&slots, &slot, &program))
+                self.live_backoff.run(|| make_live(&slots, &slot, &program))
             }
             (Some(Repair::StartStandby(slot)), _) => {
-                self.of_standby.run(|| start_standby(&slots, slot, live, &program))
+                self.standby_backoff.run(|| start_standby(&slots, slot, live, &program))
             }
             (Some(Repair::FinishRoll), Some(mut journal)) => {
                 journal.done.committed = true;
-                self.of_live.run(|| resume(cx, journal))
+                self.live_backoff.run(|| resume(cx, journal))
             }
             (Some(Repair::UndoRoll), Some(mut journal)) => {
                 journal
                     .failure
-                    .get_or_insert("the roll was interrupted, and nothing served".into());
-                self.of_live.run(|| resume(cx, journal))
+                    .get_or_insert("the roll was interrupted and no slot was serving".into());
+                self.live_backoff.run(|| resume(cx, journal))
             }
             (None, Some(_)) => {
                 let text =
@@ -70,16 +71,16 @@ impl Repairs {
 
 fn observe(
     slots: &Slots<'_>,
-    front: &Status,
+    front: &FrontStatus,
     live: &SlotName,
     journal: Option<&Journal>,
-) -> Result<Seen, Error> {
+) -> Result<ObservedState, Error> {
     let standby = slots.config.standby_slot(front);
     let mut healthy = Vec::new();
     for slot in standby.iter().chain([live]) {
         if slots.is_registered(slot, front)?
             && !lacks_endpoint(slots, slot, front)?
-            && !refuses(slot, front)
+            && !refuses_connections(slot, front)
         {
             healthy.push(slot.clone());
         }
@@ -87,11 +88,11 @@ fn observe(
     let interrupted = journal.map(|journal| {
         let is_confirmed = journal.done.confirmed && journal.failure.is_none();
         match is_confirmed || journal.is_committed(Some(live)) {
-            true => Interrupted::Confirmed,
-            false => Interrupted::Unconfirmed,
+            true => InterruptedRoll::Confirmed,
+            false => InterruptedRoll::Unconfirmed,
         }
     });
-    Ok(Seen {
+    Ok(ObservedState {
         live: live.clone(),
         standby,
         is_standby_recorded: slots.config.warm == front.standby,
@@ -101,26 +102,30 @@ fn observe(
     })
 }
 
-fn lacks_endpoint(slots: &Slots<'_>, slot: &SlotName, front: &Status) -> Result<bool, Error> {
-    let is_kcp = front.slots.get(slot).is_some_and(|known| known.kind == Kind::Kcp);
+fn lacks_endpoint(slots: &Slots<'_>, slot: &SlotName, front: &FrontStatus) -> Result<bool, Error> {
+    let is_kcp = front.slots.get(slot).is_some_and(|registered| registered.kind == ServerKind::Kcp);
     Ok(is_kcp
         && !slots.config.store.starts_with("http")
-        && !slots.process(slot, Role::Store).runs()?)
+        && !slots.process(slot, Role::Store).is_running()?)
 }
 
-/// A Go kcp is not asked, because it would log every connection.
-fn refuses(slot: &SlotName, front: &Status) -> bool {
-    let known = front.slots.get(slot).filter(|known| known.kind == Kind::Ferroplane);
-    let error =
-        known.and_then(|known| TcpStream::connect_timeout(&known.address, limits::POLL).err());
+/// Returns whether a slot refuses connections. A Go kcp is not checked, because it would log every
+/// connection.
+fn refuses_connections(slot: &SlotName, front: &FrontStatus) -> bool {
+    let registered =
+        front.slots.get(slot).filter(|registered| registered.kind == ServerKind::Ferroplane);
+    let error = registered.and_then(|registered| {
+        TcpStream::connect_timeout(&registered.address, limits::POLL_INTERVAL).err()
+    });
     error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// After a SIGTERM from someone else, idle connections keep a server in its slot for minutes.
+/// Kills a server that has stopped accepting. After an external SIGTERM, idle connections could
+/// keep it running for minutes.
 fn kill_if_draining(slots: &Slots<'_>, slot: &SlotName) -> Result<(), Error> {
     let front = slots.cx.status()?;
-    if slots.is_registered(slot, &front)? && refuses(slot, &front) {
-        slots.process(slot, Role::Server).kill_after(limits::PAUSE)?;
+    if slots.is_registered(slot, &front)? && refuses_connections(slot, &front) {
+        slots.process(slot, Role::Server).kill_after(limits::RETRY_DELAY)?;
     }
     Ok(())
 }
@@ -128,15 +133,17 @@ fn kill_if_draining(slots: &Slots<'_>, slot: &SlotName) -> Result<(), Error> {
 fn resume(cx: &Context, journal: Journal) -> Result<(), Error> {
     match Execution::new(cx, journal).run() {
         Outcome::Done { .. } => Ok(()),
-        Outcome::RolledBack { reason } | Outcome::Hand { reason } => Err(Error::Failed(reason)),
+        Outcome::RolledBack { reason } | Outcome::NeedsOperator { reason } => {
+            Err(Error::Failed(reason))
+        }
     }
 }
 
 fn make_live(slots: &Slots<'_>, slot: &SlotName, program: &Program) -> Result<(), Error> {
-    slots.cx.events.step("restart", &format!("the live slot is down: bring up slot {slot}"));
+    slots.cx.events.step("restart", &format!("the live slot is down; bringing up slot {slot}"));
     kill_if_draining(slots, slot)?;
     slots.start(slot, program)?;
-    let address = slots.ready(slot, program, "restart")?;
+    let address = slots.wait_ready(slot, program, "restart")?;
     slots.make_live(slot, address, program)?;
     slots.release_dead_lease(&slots.prober(slot, address)?);
     slots.publish_kubeconfig(slot)
@@ -149,12 +156,12 @@ fn start_standby(
     program: &Program,
 ) -> Result<(), Error> {
     let layout = &slots.cx.layout;
-    // The front may have failed over by itself.
+    // The front may have failed over automatically.
     slots.release_dead_lease(&slots.prober_through_front(live)?);
     slots.publish_kubeconfig(live)?;
     let slot = slot.map_or_else(|| begin::free_slot(layout, std::slice::from_ref(live)), Ok)?;
     slots.cx.events.step("warm", &format!("start slot {slot} as the standby"));
-    // Recorded first, so that the next roll stops it whatever happens here.
+    // Record the standby first, so that the next roll stops it even if this function fails.
     Config { warm: Some(slot.clone()), ..slots.config.clone() }.write(&layout.config())?;
     kill_if_draining(slots, &slot)?;
     slots.start_standby(&slot, live, program)

@@ -1,25 +1,27 @@
-//! One way for keys from any store into a file or any other store.
+//! Copies keys from any store to a backup file or another store.
 
 use anyhow::{Result, bail};
 use fp_base::Revision;
 use fp_store::Row;
-use fp_store_backup::{BackupFile, Writer};
-use fp_store_sql::{Fault, PostgresLoad, PostgresSnapshot, SqliteLoad, SqliteSnapshot, Usage};
+use fp_store_backup::{BackupFile, BackupWriter};
+use fp_store_sql::{
+    Inconsistency, PostgresLoad, PostgresSnapshot, SqliteLoad, SqliteSnapshot, Usage,
+};
 
 use super::super::options::Backend;
 use super::etcd::EtcdSnapshot;
 use super::progress::Progress;
 
-pub enum Snapshot {
+pub enum StoreSnapshot {
     Sqlite(Box<SqliteSnapshot>),
     Postgres(Box<PostgresSnapshot>),
     Etcd(Box<EtcdSnapshot>),
 }
 
-impl Snapshot {
+impl StoreSnapshot {
     pub async fn open(backend: &Backend) -> Result<Self> {
         Ok(match backend {
-            Backend::Memory => bail!("memory:// keeps nothing: name a file or a database"),
+            Backend::Memory => bail!("memory:// is not persistent: specify a file or a database"),
             Backend::Sqlite(path) => Self::Sqlite(Box::new(SqliteSnapshot::open(path)?)),
             Backend::Postgres(dsn) => {
                 Self::Postgres(Box::new(PostgresSnapshot::open((**dsn).clone()).await?))
@@ -38,7 +40,7 @@ impl Snapshot {
         }
     }
 
-    /// The head and the compact revision.
+    /// Returns the head and the compact revision.
     pub fn revisions(&self) -> (Revision, Revision) {
         match self {
             Self::Sqlite(store) => (store.head, store.compacted),
@@ -47,11 +49,11 @@ impl Snapshot {
         }
     }
 
-    pub async fn head_now(&self) -> Result<Revision> {
+    pub async fn current_head(&self) -> Result<Revision> {
         Ok(match self {
-            Self::Sqlite(store) => store.head_now()?,
-            Self::Postgres(store) => store.head_now().await?,
-            Self::Etcd(store) => store.head_now().await?,
+            Self::Sqlite(store) => store.current_head()?,
+            Self::Postgres(store) => store.current_head().await?,
+            Self::Etcd(store) => store.current_head().await?,
         })
     }
 
@@ -79,55 +81,59 @@ impl Snapshot {
         })
     }
 
-    pub async fn check(&self, progress: &mut dyn FnMut(u64)) -> Result<(Vec<Fault>, u64, u64)> {
+    pub async fn check(
+        &self,
+        progress: &mut dyn FnMut(u64),
+    ) -> Result<(Vec<Inconsistency>, u64, u64)> {
         Ok(match self {
             Self::Sqlite(store) => store.check(progress)?,
             Self::Postgres(store) => store.check(progress).await?,
             Self::Etcd(_) => bail!(
-                "an etcd checks itself: use `etcdctl endpoint hashkv`; a backup of it can be verified"
+                "cannot verify etcd directly: use `etcdctl endpoint hashkv`, or verify a backup"
             ),
         })
     }
 }
 
-/// Dropped before [`Target::finish`] it leaves what was there.
-pub enum Target {
-    File(Box<Writer<BackupFile>>),
+/// The destination of a copy. If it is dropped before [`Destination::finish`], it is left
+/// unchanged.
+pub enum Destination {
+    File(Box<BackupWriter<BackupFile>>),
     Sqlite(SqliteLoad),
     Postgres(Box<PostgresLoad>),
 }
 
-impl Target {
-    /// A store that is empty.
+impl Destination {
+    /// Opens a store as the destination. The store must be empty.
     pub async fn open(backend: &Backend) -> Result<Self> {
         Ok(match backend {
-            Backend::Memory => bail!("memory:// keeps nothing: name a file or a database"),
+            Backend::Memory => bail!("memory:// is not persistent: specify a file or a database"),
             Backend::Sqlite(path) => Self::Sqlite(SqliteLoad::begin(path)?),
             Backend::Postgres(dsn) => {
                 Self::Postgres(Box::new(PostgresLoad::begin((**dsn).clone()).await?))
             }
             Backend::Etcd(servers) => bail!(
-                "{servers} is an etcd, whose keys cannot be given the revisions that they had: \
-                 putting a backup or another store into one is not built"
+                "{servers} is an etcd endpoint: restoring or migrating into etcd is not \
+                 supported, because keys would lose their revisions"
             ),
         })
     }
 
-    pub async fn rows(&mut self, rows: &[Row]) -> Result<()> {
+    pub async fn write_rows(&mut self, rows: &[Row]) -> Result<()> {
         match self {
             Self::File(out) => rows.iter().try_for_each(|row| out.push(row))?,
-            Self::Sqlite(load) => load.rows(rows)?,
-            Self::Postgres(load) => load.rows(rows).await?,
+            Self::Sqlite(load) => load.insert_rows(rows)?,
+            Self::Postgres(load) => load.insert_rows(rows).await?,
         }
         Ok(())
     }
 
-    /// Makes it durable. Returns the bytes of a file.
+    /// Commits the copy durably. Returns the size of a backup file, or 0 for a store.
     pub async fn finish(self, revision: Revision) -> Result<u64> {
         match self {
             Self::File(out) => {
                 let (file, n_bytes) = out.finish()?;
-                file.keep()?;
+                file.persist()?;
                 return Ok(n_bytes);
             }
             Self::Sqlite(load) => load.commit(revision)?,
@@ -137,11 +143,11 @@ impl Target {
     }
 }
 
-/// Copies the live keys that begin with `prefix`, page by page. Returns how many.
+/// Copies the live keys that start with `prefix`, page by page. Returns the number of keys.
 pub async fn copy(
-    from: &Snapshot,
+    from: &StoreSnapshot,
     prefix: &str,
-    to: &mut Target,
+    to: &mut Destination,
     progress: &mut Progress,
 ) -> Result<u64> {
     let (mut after, mut n_done) = (String::new(), 0);
@@ -149,10 +155,10 @@ pub async fn copy(
         let page = from.page(prefix, &after).await?;
         let Some(last) = page.last() else { return Ok(n_done) };
         after = last.key.to_string();
-        to.rows(&page).await?;
+        to.write_rows(&page).await?;
         n_done += page.len() as u64;
-        progress.at(n_done);
-        // Where nothing waits for a server a signal is still heard.
+        progress.update(n_done);
+        // Yield so that signals are handled even if neither side awaits a server.
         tokio::task::yield_now().await;
     }
 }

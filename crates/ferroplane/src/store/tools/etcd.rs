@@ -1,4 +1,4 @@
-//! An etcd as it was at one revision, beside whoever writes it.
+//! A consistent view of etcd at one revision, while other clients keep writing.
 
 use std::sync::Arc;
 
@@ -8,12 +8,12 @@ use fp_store::{ListQuery, Row, Store};
 use fp_store_etcd::{EtcdStore, Servers};
 use fp_store_sql::{Tally, Usage};
 
-/// Rows of a page.
+/// The number of rows per page.
 const PAGE_ROWS: usize = 500;
-/// Of those who compact, no key of a store.
+/// The key that compactors use to coordinate. It is not part of the store's data.
 const COMPACT_KEY: &str = "compact_rev_key";
 
-/// Nothing is locked: when compaction passes the revision, reads say so.
+/// A view at a fixed revision. It holds no locks, so reads fail if that revision is compacted.
 pub struct EtcdSnapshot {
     store: Arc<EtcdStore>,
     pub head: Revision,
@@ -28,15 +28,15 @@ impl EtcdSnapshot {
         Ok(Self { store, head, compacted })
     }
 
-    pub async fn head_now(&self) -> Result<Revision> {
+    pub async fn current_head(&self) -> Result<Revision> {
         Ok(self.store.head().await?)
     }
 
     pub async fn count(&self, prefix: &str) -> Result<u64> {
         let n = self.store.count(prefix, self.head).await?;
-        let own = COMPACT_KEY.starts_with(prefix)
+        let has_compact_key = COMPACT_KEY.starts_with(prefix)
             && self.store.get(COMPACT_KEY, self.head).await?.is_some();
-        Ok(n - u64::from(own))
+        Ok(n - u64::from(has_compact_key))
     }
 
     pub async fn page(&self, prefix: &str, after: &str) -> Result<Vec<Row>> {
@@ -44,18 +44,19 @@ impl EtcdSnapshot {
         loop {
             let start_after = (!after.is_empty()).then_some(&*after);
             let query = ListQuery { prefix, start_after, limit: PAGE_ROWS, at: self.head };
-            let page = self.store.list(query).await.context("read the etcd")?;
+            let page = self.store.list(query).await.context("cannot read from etcd")?;
             let Some(last) = page.rows.last() else { return Ok(Vec::new()) };
             after = last.key.to_string();
-            let keys = |row: &Row| &*row.key != COMPACT_KEY;
-            let rows: Vec<_> = page.rows.into_iter().filter(keys).collect();
+            let is_data = |row: &Row| &*row.key != COMPACT_KEY;
+            let rows: Vec<_> = page.rows.into_iter().filter(is_data).collect();
             if !rows.is_empty() {
                 return Ok(rows);
             }
         }
     }
 
-    /// etcd does not tell how many versions it keeps: the rows are the keys.
+    /// Computes usage statistics. etcd does not report how many versions it keeps, so each key
+    /// counts as one row.
     pub async fn usage(&self, n_segments: usize) -> Result<Usage> {
         let mut tally = Tally::new(n_segments);
         let (mut after, mut n_rows) = (String::new(), 0);

@@ -1,35 +1,47 @@
-//! The flags of the operator's commands. The store is named as for `ferroplane store` itself.
+//! The flags of the maintenance commands. The store is specified in the same way as for `ferroplane
+//! store`.
 
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
 use fp_store::check_prefix;
 
-use super::super::flags::Given;
+use super::super::flags::Args;
 use super::super::options::{Backend, backend};
 use crate::flags::Error;
 
-/// Resources that `stats` lists, and how much of a key names one.
+/// The default values of `stats --top` and `--depth`.
 const TOP: &str = "10";
 const DEPTH: &str = "3";
 
 pub fn commands() -> Vec<Command> {
     let stats = command("stats", "Counts keys, rows and bytes")
-        .arg(number("top", "Prefixes listed, those with most bytes first").default_value(TOP))
-        .arg(number("depth", "Segments of a key that are its prefix").default_value(DEPTH));
-    let compact = command("compact", "Forgets history; live keys stay")
-        .arg(number("revision", "Forget what is older than this revision"))
-        .arg(number("keep", "Keep so many of the newest revisions"))
+        .arg(number("top", "The number of prefixes to list, largest first").default_value(TOP))
+        .arg(number("depth", "The number of key segments in a prefix").default_value(DEPTH));
+    let compact = command("compact", "Discards history and keeps the live keys")
+        .arg(number("revision", "Discard history older than this revision"))
+        .arg(number("keep", "Keep this many of the newest revisions"))
         .group(ArgGroup::new("until").args(["revision", "keep"]).required(true));
     let verify = command("verify", "Checks a backup, or every row of a store")
-        .arg(file("A backup; without one the store is checked").required(false));
-    let backup = command("backup", "Writes the live keys at one revision into a file")
+        .arg(file("The backup to check. If omitted, the store is checked").required(false));
+    let backup = command("backup", "Writes a snapshot of the live keys to a file")
         .arg(file("The file to write; it must not exist"))
-        .arg(Arg::new("prefix").long("prefix").value_name("TEXT").help("Only keys that begin so"));
-    let restore = command("restore", "Puts a backup into an empty store").arg(file("The backup"));
-    let migrate = command("migrate", "Copies a store that nobody writes into an empty one").arg(
-        Arg::new("to").long("to").value_name("ENDPOINT").required(true).help("The empty store"),
-    );
+        .arg(
+            Arg::new("prefix")
+                .long("prefix")
+                .value_name("TEXT")
+                .help("Only back up keys with this prefix"),
+        );
+    let restore =
+        command("restore", "Restores a backup into an empty store").arg(file("The backup file"));
+    let migrate =
+        command("migrate", "Copies a store into an empty one. All writers must be stopped").arg(
+            Arg::new("to")
+                .long("to")
+                .value_name("ENDPOINT")
+                .required(true)
+                .help("The destination store, which must be empty"),
+        );
     vec![stats, compact, verify, backup, restore, migrate]
 }
 
@@ -44,10 +56,10 @@ fn command(name: &'static str, about: &'static str) -> Command {
             "endpoint",
             "The store: sqlite://<file>, postgres://... or https://<etcd> [default: sqlite://./db/state.db] [KINE_ENDPOINT]",
         ))
-        .arg(text("ca-file", "CAs of the server's certificate (PostgreSQL, etcd) [KINE_CA_FILE]"))
+        .arg(text("ca-file", "The CA bundle for verifying the PostgreSQL or etcd server [KINE_CA_FILE]"))
         .arg(text("cert-file", "The client certificate for the server [KINE_CERT_FILE]"))
-        .arg(text("key-file", "Its key [KINE_KEY_FILE]"))
-        .arg(output.value_parser(["text", "json"]).default_value("text").help("text or json"))
+        .arg(text("key-file", "The private key for --cert-file [KINE_KEY_FILE]"))
+        .arg(output.value_parser(["text", "json"]).default_value("text").help("The output format"))
 }
 
 fn number(name: &'static str, help: &'static str) -> Arg {
@@ -60,8 +72,8 @@ fn file(help: &'static str) -> Arg {
     Arg::new("file").value_name("FILE").required(true).value_parser(parser).help(help)
 }
 
-/// What a command was asked for, checked.
-pub struct Asked {
+/// The validated options of a maintenance command.
+pub struct ToolOptions {
     pub backend: Backend,
     pub to: Option<Backend>,
     pub file: Option<PathBuf>,
@@ -73,20 +85,20 @@ pub struct Asked {
     pub json: bool,
 }
 
-impl Asked {
+impl ToolOptions {
     pub fn from_flags(name: &str, matches: &ArgMatches) -> Result<Self, Error> {
-        let variable = |name: &str| std::env::var(name).ok();
-        let given = Given { matches, variable: &variable };
+        let env_var = |name: &str| std::env::var(name).ok();
+        let args = Args { matches, env_var: &env_var };
         let number = |flag| matches.try_get_one::<i64>(flag).ok().flatten().copied();
         let text = |flag| matches.try_get_one::<String>(flag).ok().flatten();
         let file = matches.try_get_one::<PathBuf>("file").ok().flatten().cloned();
         let prefix = text("prefix").cloned().unwrap_or_default();
         check_prefix(&prefix)
-            .map_err(|_| Error::value("prefix", prefix.clone(), "begins no key"))?;
+            .map_err(|_| Error::value("prefix", prefix.clone(), "is not a valid key prefix"))?;
         let count = |flag| number(flag).and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
-        let asked = Self {
-            backend: backend(&given, &given.text("endpoint"))?,
-            to: text("to").map(|to| backend(&given, to)).transpose()?,
+        let options = Self {
+            backend: backend(&args, &args.text("endpoint"))?,
+            to: text("to").map(|to| backend(&args, to)).transpose()?,
             file,
             prefix,
             revision: number("revision"),
@@ -95,18 +107,22 @@ impl Asked {
             depth: count("depth").max(1),
             json: text("output").is_some_and(|format| format == "json"),
         };
-        let endpoint = asked.backend.to_string();
-        if asked.to.as_ref() == Some(&asked.backend) {
-            return Err(Error::value("to", endpoint, "is the store itself"));
+        let endpoint = options.backend.to_string();
+        if options.to.as_ref() == Some(&options.backend) {
+            return Err(Error::value("to", endpoint, "is the same as the source store"));
         }
         let flags = ["endpoint", "ca-file", "cert-file", "key-file"];
-        let typed = |flag: &&str| matches.contains_id(flag);
-        if let Some(flag) = flags.into_iter().find(typed).filter(|_| name == "verify")
-            && asked.file.is_some()
+        let is_set = |flag: &&str| matches.contains_id(flag);
+        if let Some(flag) = flags.into_iter().find(is_set).filter(|_| name == "verify")
+            && options.file.is_some()
         {
-            return Err(Error::value(flag, given.text(flag), "does not go with a backup's name"));
+            return Err(Error::value(
+                flag,
+                args.text(flag),
+                "cannot be combined with a backup file",
+            ));
         }
-        Ok(asked)
+        Ok(options)
     }
 }
 
@@ -120,15 +136,15 @@ mod tests {
         let name = line.split(' ').next().expect("a name");
         let store = Command::new("store").subcommands(commands());
         let words = std::iter::once("store").chain(line.split(' '));
-        let shown = match store.try_get_matches_from(words) {
+        let actual = match store.try_get_matches_from(words) {
             Err(e) => e.to_string().lines().next().unwrap_or_default().to_owned(),
             Ok(matches) => {
-                let (_, given) = matches.subcommand().expect("a command");
-                match Asked::from_flags(name, given) {
+                let (_, args) = matches.subcommand().expect("a command");
+                match ToolOptions::from_flags(name, args) {
                     Err(e) => e.to_string(),
                     Ok(a) => {
                         let to = a.to.map(|to| to.to_string());
-                        let Asked { file, prefix, revision, keep, top, json, .. } = a;
+                        let ToolOptions { file, prefix, revision, keep, top, json, .. } = a;
                         let backend = a.backend;
                         format!(
                             "{backend} {to:?} {file:?} {prefix:?} {revision:?} {keep:?} {top} {json}"
@@ -137,11 +153,11 @@ mod tests {
                 }
             }
         };
-        want.assert_eq(&shown);
+        want.assert_eq(&actual);
     }
 
     #[test]
-    fn forms() {
+    fn parses_commands() {
         check(
             "stats --endpoint=sqlite:///a --top 3 -o json",
             expect![[r#"sqlite:///a None None "" None None 3 true"#]],
@@ -161,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals() {
+    fn rejects_invalid_flags() {
         check("compact", expect!["error: the following required arguments were not provided:"]);
         check(
             "compact --keep=-1",
@@ -173,11 +189,11 @@ mod tests {
         check("stats -o yaml", expect!["error: invalid value 'yaml' for '--output <FORMAT>'"]);
         check(
             "migrate --endpoint=sqlite:///a --to=sqlite:///a",
-            expect!["--to=sqlite:///a: is the store itself"],
+            expect!["--to=sqlite:///a: is the same as the source store"],
         );
         check(
             "verify --endpoint=sqlite:///a b",
-            expect!["--endpoint=sqlite:///a: does not go with a backup's name"],
+            expect!["--endpoint=sqlite:///a: cannot be combined with a backup file"],
         );
         check(
             "restore --endpoint=nats://h b",

@@ -1,65 +1,65 @@
-//! How far a command is: a bar on a terminal, a line now and then elsewhere; on the error stream.
+//! Progress output on stderr: a bar on a terminal, and periodic lines otherwise.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
-const REDRAW: Duration = Duration::from_millis(100);
-const LINE_EVERY: Duration = Duration::from_secs(5);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
 const BAR_CELLS: u64 = 30;
 
 pub struct Progress {
-    what: &'static str,
+    label: &'static str,
     unit: &'static str,
-    /// 0 where it is not known.
+    /// 0 if unknown.
     total: u64,
     terminal: bool,
     next: Instant,
 }
 
 impl Progress {
-    pub fn new(what: &'static str, unit: &'static str, total: u64) -> Self {
+    pub fn new(label: &'static str, unit: &'static str, total: u64) -> Self {
         let terminal = std::io::stderr().is_terminal();
-        let next = Instant::now() + if terminal { Duration::ZERO } else { LINE_EVERY };
-        Self { what, unit, total, terminal, next }
+        let next = Instant::now() + if terminal { Duration::ZERO } else { LINE_INTERVAL };
+        Self { label, unit, total, terminal, next }
     }
 
-    pub fn at(&mut self, n: u64) {
+    pub fn update(&mut self, n: u64) {
         let now = Instant::now();
         if now < self.next {
             return;
         }
-        self.next = now + if self.terminal { REDRAW } else { LINE_EVERY };
+        self.next = now + if self.terminal { REDRAW_INTERVAL } else { LINE_INTERVAL };
         self.show(n);
     }
 
-    /// Says the last number, and leaves the line.
-    pub fn end(&mut self, n: u64) {
+    /// Prints the final count and ends the line.
+    pub fn finish(&mut self, n: u64) {
         self.show(n);
         if self.terminal {
-            say("\n");
+            print("\n");
         }
     }
 
     fn show(&self, n: u64) {
-        let line = line(self.what, self.unit, n, self.total, self.terminal);
-        say(&if self.terminal { format!("\r\x1b[K{line}") } else { format!("{line}\n") });
+        let line = line(self.label, self.unit, n, self.total, self.terminal);
+        print(&if self.terminal { format!("\r\x1b[K{line}") } else { format!("{line}\n") });
     }
 }
 
-fn line(what: &str, unit: &str, n: u64, total: u64, bar: bool) -> String {
+fn line(label: &str, unit: &str, n: u64, total: u64, bar: bool) -> String {
     if total == 0 {
-        return format!("{what}: {n} {unit}");
+        return format!("{label}: {n} {unit}");
     }
     let n = n.min(total);
     let filled = usize::try_from(n.saturating_mul(BAR_CELLS) / total).unwrap_or_default();
     let rest = usize::try_from(BAR_CELLS).unwrap_or_default() - filled;
     let bar =
         if bar { format!("[{}{}] ", "#".repeat(filled), "-".repeat(rest)) } else { String::new() };
-    format!("{what}: {bar}{n} of {total} {unit}")
+    format!("{label}: {bar}{n} of {total} {unit}")
 }
 
-/// A terminal that is gone is no reason to stop.
-fn say(text: &str) {
+/// Writes to stderr. Errors are ignored, because a closed terminal must not stop the command.
+fn print(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 

@@ -1,28 +1,28 @@
-//! Whether a schema's names are taken in a cluster.
+//! Detects naming conflicts between a schema and the definitions in a cluster.
 //!
-//! Rules: kcp `pkg/reconciler/apis/apibinding/conflict_checker.go`.
+//! Follows kcp's `pkg/reconciler/apis/apibinding/conflict_checker.go`.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
-use fp_schema::crd::names::{Name, listed};
+use fp_schema::crd::names::{Name, claimed_names};
 
-/// Another definition in the cluster.
-pub struct Other {
+/// A definition that the cluster already serves.
+pub struct ExistingDefinition {
     pub crd: Arc<Object>,
     pub holder: Holder,
 }
 
-/// Where a definition comes from.
+/// The origin of a definition.
 #[derive(PartialEq, Eq)]
 pub enum Holder {
     BuiltIn,
-    /// Every cluster has it. Exports of `root` may name the same resources.
+    /// A system CRD, served in every cluster. Exports in `root` may define the same resources.
     System,
     Workspace,
-    /// The binding that brings it, with its export's path and name.
+    /// The binding that provides the definition, with the path and name of its export.
     Binding {
         name: String,
         path: String,
@@ -30,33 +30,33 @@ pub enum Holder {
     },
 }
 
-/// The other definitions, by the names that they have: there may be thousands.
+/// The existing definitions, indexed by their accepted names because there may be thousands.
 #[derive(Default)]
-pub struct Others {
-    all: Vec<Other>,
-    /// Their places in `all`.
-    named: HashMap<Name, Vec<usize>>,
+pub struct ExistingDefinitions {
+    all: Vec<ExistingDefinition>,
+    /// Indexes into `all`.
+    by_name: HashMap<Name, Vec<usize>>,
 }
 
-impl Others {
-    pub fn new(all: Vec<Other>) -> Self {
-        let mut named = HashMap::<_, Vec<_>>::new();
-        for (at, other) in all.iter().enumerate() {
+impl ExistingDefinitions {
+    pub fn new(all: Vec<ExistingDefinition>) -> Self {
+        let mut by_name = HashMap::<_, Vec<_>>::new();
+        for (index, other) in all.iter().enumerate() {
             let names = other.crd.at(&["status", "acceptedNames"]).and_then(Value::as_object);
-            for name in names.map(listed).unwrap_or_default() {
-                named.entry(name).or_default().push(at);
+            for name in names.map(claimed_names).unwrap_or_default() {
+                by_name.entry(name).or_default().push(index);
             }
         }
-        Self { all, named }
+        Self { all, by_name }
     }
 
-    /// Those that have a name which `schema` asks for, sorted by uid.
-    fn near(&self, schema: &Object) -> impl Iterator<Item = &Other> {
-        let asked = schema.at(&["spec", "names"]).and_then(Value::as_object);
-        let asked = asked.map(listed).unwrap_or_default();
-        let found = asked.iter().filter_map(|name| self.named.get(name)).flatten();
-        let sorted: BTreeSet<_> = found.map(|at| (self.all[*at].crd.uid(), *at)).collect();
-        sorted.into_iter().map(|(_, at)| &self.all[at])
+    /// Returns the definitions that use one of the names that `schema` requests, sorted by UID.
+    fn sharing_names_with(&self, schema: &Object) -> impl Iterator<Item = &ExistingDefinition> {
+        let requested = schema.at(&["spec", "names"]).and_then(Value::as_object);
+        let requested = requested.map(claimed_names).unwrap_or_default();
+        let found = requested.iter().filter_map(|name| self.by_name.get(name)).flatten();
+        let sorted: BTreeSet<_> = found.map(|index| (self.all[*index].crd.uid(), *index)).collect();
+        sorted.into_iter().map(|(_, index)| &self.all[index])
     }
 }
 
@@ -69,16 +69,21 @@ fn short_names(names: Option<&Value>) -> Vec<&str> {
     list.into_iter().flatten().filter_map(Value::as_str).collect()
 }
 
-/// Why `schema` cannot be bound by `binding`. `by_root`: the export is one of `root`.
-pub fn check(binding: &str, schema: &Object, by_root: bool, others: &Others) -> Option<String> {
+/// Returns a message describing the conflict if `binding` cannot bind `schema`.
+pub fn check(
+    binding: &str,
+    schema: &Object,
+    is_root_export: bool,
+    others: &ExistingDefinitions,
+) -> Option<String> {
     let group = text(schema, &["spec", "group"]);
-    let counts = |other: &&Other| match &other.holder {
-        Holder::System => !by_root,
+    let can_conflict = |other: &&ExistingDefinition| match &other.holder {
+        Holder::System => !is_root_export,
         Holder::Binding { name, .. } => name != binding,
         Holder::BuiltIn | Holder::Workspace => true,
     };
-    let in_group = |other: &&Other| text(&other.crd, &["spec", "group"]) == group;
-    others.near(schema).filter(in_group).filter(counts).find_map(|other| {
+    let in_group = |other: &&ExistingDefinition| text(&other.crd, &["spec", "group"]) == group;
+    others.sharing_names_with(schema).filter(in_group).filter(can_conflict).find_map(|other| {
         let details = names_conflict(&other.crd, schema)?;
         let name = other.crd.name();
         Some(match &other.holder {
@@ -100,13 +105,13 @@ pub fn check(binding: &str, schema: &Object, by_root: bool, others: &Others) -> 
 
 fn names_conflict(existing: &Object, incoming: &Object) -> Option<String> {
     let taken = |key: &str| text(existing, &["status", "acceptedNames", key]);
-    let wants = |key: &str| text(incoming, &["spec", "names", key]);
+    let requested = |key: &str| text(incoming, &["spec", "names", key]);
     let mut resources = vec![taken("plural"), taken("singular")];
     resources.extend(short_names(existing.at(&["status", "acceptedNames"])));
     let kinds = [taken("kind"), taken("listKind")];
     for key in ["plural", "singular"] {
-        if resources.contains(&wants(key)) {
-            return Some(format!("spec.names.{key}={} is forbidden", wants(key)));
+        if resources.contains(&requested(key)) {
+            return Some(format!("spec.names.{key}={} is forbidden", requested(key)));
         }
     }
     let short = short_names(incoming.at(&["spec", "names"]));
@@ -115,6 +120,6 @@ fn names_conflict(existing: &Object, incoming: &Object) -> Option<String> {
     }
     ["kind", "listKind"]
         .into_iter()
-        .find(|key| kinds.contains(&wants(key)))
-        .map(|key| format!("spec.names.{key}={} is forbidden", wants(key)))
+        .find(|key| kinds.contains(&requested(key)))
+        .map(|key| format!("spec.names.{key}={} is forbidden", requested(key)))
 }

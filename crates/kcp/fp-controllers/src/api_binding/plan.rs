@@ -1,8 +1,8 @@
-//! What an APIBinding needs next: its resources locked, their bound CRDs made, its status told.
+//! Plans the writes for APIBindings: locks their resources, creates the bound CRDs and updates
+//! their status.
 //!
-//! Rules: kcp `pkg/reconciler/apis/apibinding`. Where kcp goes through several
-//! passes, a pass here goes as far as what it sees allows: a binding whose CRDs are established
-//! is bound at once.
+//! Follows kcp's `pkg/reconciler/apis/apibinding`. Where kcp needs several reconciles, this makes
+//! as much progress as possible in one: a binding whose CRDs are established is bound immediately.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -18,31 +18,32 @@ use serde_json::json;
 use super::conflict;
 use super::locks::Locks;
 use crate::action::{self, Action, Plan};
-use crate::world::{cluster_scoped, gvr};
+use crate::context::{cluster_scoped, gvr};
 
-/// One exported resource as it is found.
-pub struct Exported {
-    /// The schema's name, as the export gives it.
+/// The current state of an exported resource.
+pub struct ExportedResource {
+    /// The schema name listed in the export.
     pub schema_name: String,
     pub is_crd: bool,
-    /// The APIResourceSchema, if it exists; its versions carry their schemas while there is no CRD.
+    /// The APIResourceSchema, if it exists. Its versions include their schemas only if `crd` is
+    /// `None`.
     pub schema: Option<Arc<Object>>,
     /// The bound CRD of that schema, if it exists, without the schemas of its versions.
     pub crd: Option<Arc<Object>>,
 }
 
-/// One binding and what it refers to.
+/// A binding and the objects that it refers to.
 pub struct Binding<'a> {
     pub object: &'a Object,
     /// The export and its cluster.
     pub export: Option<(&'a ClusterName, &'a Object)>,
-    pub exported: &'a [Exported],
-    /// The other definitions of the cluster: its CRDs, and bound CRDs with their bindings.
-    pub others: &'a conflict::Others,
+    pub exported: &'a [ExportedResource],
+    /// The definitions that the cluster already serves.
+    pub others: &'a conflict::ExistingDefinitions,
 }
 
-/// Everything a pass looks at: the bindings of one cluster, which share its LogicalCluster.
-pub struct Snapshot<'a> {
+/// The inputs of a reconcile: all bindings of one cluster, and its LogicalCluster.
+pub struct ApiBindingSnapshot<'a> {
     pub cluster: &'a ClusterName,
     pub logical_cluster: Option<&'a Object>,
     pub bindings: &'a [Binding<'a>],
@@ -51,16 +52,23 @@ pub struct Snapshot<'a> {
     pub now: &'a str,
 }
 
-/// One write of the LogicalCluster for all bindings, then one of each binding that changes.
-pub fn plan(s: &Snapshot<'_>) -> Plan {
+/// Plans a single LogicalCluster update for all bindings, followed by an update for each changed
+/// binding.
+pub fn plan(s: &ApiBindingSnapshot<'_>) -> Plan {
     let names: Vec<&str> = s.bindings.iter().map(|b| b.object.name()).collect();
-    let mut shared = Shared { locks: s.logical_cluster.map(Locks::read), first: Vec::new() };
+    let mut shared = Shared { locks: s.logical_cluster.map(Locks::read), first_stage: Vec::new() };
     if let Some(Ok(locks)) = &mut shared.locks {
-        locks.release(&names, s.crds, s.now);
+        locks.release_stale(&names, s.crds, s.now);
     }
     let mut updates = Vec::new();
     for binding in s.bindings.iter().filter(|b| !b.object.is_deleting()) {
-        let new = Pass { s, b: binding, new: binding.object.clone(), shared: &mut shared }.run();
+        let new = BindingPlanner {
+            snapshot: s,
+            binding,
+            new: binding.object.clone(),
+            shared: &mut shared,
+        }
+        .run();
         updates.extend(action::update(
             cluster_scoped(s.cluster, gvr::api_bindings()),
             binding.object,
@@ -70,88 +78,89 @@ pub fn plan(s: &Snapshot<'_>) -> Plan {
     if let (Some(old), Some(Ok(locks))) = (s.logical_cluster, shared.locks)
         && let Some(new) = locks.write(old)
     {
-        let at = cluster_scoped(s.cluster, gvr::logical_clusters());
-        shared.first.extend(action::update(at, old, new));
+        let target = cluster_scoped(s.cluster, gvr::logical_clusters());
+        shared.first_stage.extend(action::update(target, old, new));
     }
-    Plan::none().then(shared.first).then(updates)
+    Plan::none().then(shared.first_stage).then(updates)
 }
 
-/// What the bindings of a cluster make together.
+/// State accumulated across all bindings of a cluster.
 struct Shared {
-    /// Those of the LogicalCluster, if there is one, with the locks taken so far.
+    /// The LogicalCluster's locks, including those acquired so far. `None` if there is no
+    /// LogicalCluster.
     locks: Option<Result<Locks, serde_json::Error>>,
-    first: Vec<Action>,
+    first_stage: Vec<Action>,
 }
 
-struct Pass<'a, 'b> {
-    s: &'a Snapshot<'b>,
-    b: &'a Binding<'b>,
+struct BindingPlanner<'a, 'b> {
+    snapshot: &'a ApiBindingSnapshot<'b>,
+    binding: &'a Binding<'b>,
     new: Object,
     shared: &'a mut Shared,
 }
 
-impl Pass<'_, '_> {
+impl BindingPlanner<'_, '_> {
     fn run(mut self) -> Object {
-        if self.b.object.text(&["status", "phase"]).unwrap_or("").is_empty() {
+        if self.binding.object.text(&["status", "phase"]).unwrap_or("").is_empty() {
             self.new.map_mut(&["status"]).insert("phase".into(), "Binding".into());
-            self.initial(
+            self.set_initial_binding_incomplete(
                 "WaitingForEstablished",
                 "Info",
                 "Waiting for API(s) to be established".into(),
             );
         }
-        self.claims();
+        self.set_claim_conditions();
         self.bind();
         conditions::set_summary(
             &mut self.new,
-            self.s.now,
+            self.snapshot.now,
             Some(&[condition::INITIAL_BINDING_COMPLETED]),
         );
         self.new
     }
 
     fn set(&mut self, condition: Condition) {
-        conditions::set(&mut self.new, self.s.now, condition);
+        conditions::set(&mut self.new, self.snapshot.now, condition);
     }
 
-    fn export_invalid(&mut self, reason: &str, severity: &str, why: String) {
-        self.set(Condition::new_false(condition::API_EXPORT_VALID, reason, severity, why));
+    fn set_export_invalid(&mut self, reason: &str, severity: &str, message: String) {
+        self.set(Condition::new_false(condition::API_EXPORT_VALID, reason, severity, message));
     }
 
-    /// InitialBindingCompleted is never taken back.
-    fn initial(&mut self, reason: &str, severity: &str, why: String) {
+    /// Sets `InitialBindingCompleted` to false, unless it is already true. It never reverts.
+    fn set_initial_binding_incomplete(&mut self, reason: &str, severity: &str, message: String) {
         if !conditions::is_true(&self.new, condition::INITIAL_BINDING_COMPLETED) {
             self.set(Condition::new_false(
                 condition::INITIAL_BINDING_COMPLETED,
                 reason,
                 severity,
-                why,
+                message,
             ));
         }
     }
 
-    fn not_up_to_date(&mut self, reason: &str, severity: &str, why: String) {
+    fn set_not_up_to_date(&mut self, reason: &str, severity: &str, message: String) {
         self.set(Condition::new_false(
             condition::BINDING_UP_TO_DATE,
             reason,
             severity,
-            why.clone(),
+            message.clone(),
         ));
-        self.initial(reason, severity, why);
+        self.set_initial_binding_incomplete(reason, severity, message);
     }
 
-    /// Claims are recorded; labelling what they select comes with the exports issue, so a binding
-    /// that has accepted one says that it is not applied.
-    fn claims(&mut self) {
-        let spec: api::ApiBindingSpec = api::part(self.b.object, "spec");
+    /// Sets the permission claim conditions. Labelling claimed objects is not implemented yet, so
+    /// accepted claims are reported as not applied.
+    fn set_claim_conditions(&mut self) {
+        let spec: api::ApiBindingSpec = api::parse_field(self.binding.object, "spec");
         self.set(Condition::new_true(condition::PERMISSION_CLAIMS_VALID));
         if spec.permission_claims.iter().any(|c| c.state == "Accepted") {
-            let why = "permission claims are not served by this version of Ferroplane";
+            let message = "permission claims are not supported by this version of Ferroplane";
             self.set(Condition::new_false(
                 condition::PERMISSION_CLAIMS_APPLIED,
                 "InternalError",
                 "Warning",
-                why,
+                message,
             ));
         } else {
             self.set(Condition::new_true(condition::PERMISSION_CLAIMS_APPLIED));
@@ -159,25 +168,30 @@ impl Pass<'_, '_> {
     }
 
     fn bind(&mut self) {
-        let spec: api::ApiBindingSpec = api::part(self.b.object, "spec");
+        let spec: api::ApiBindingSpec = api::parse_field(self.binding.object, "spec");
         let Some(reference) = spec.reference.export else {
-            return self.export_invalid(
+            return self.set_export_invalid(
                 "APIExportInvalidReference",
                 "Error",
                 "Missing APIExport reference".into(),
             );
         };
-        let path =
-            if reference.path.is_empty() { self.s.cluster.as_str() } else { &reference.path };
-        let Some((export_cluster, export)) = self.b.export else {
-            let mut why = format!("APIExport {path}|{} not found", reference.name);
-            if let Some(cluster) = self.new.text(&["status", "apiExportClusterName"]) {
-                // The path may lead to another one by now.
-                why += &format!(" in the logical cluster {cluster}, to which this is bound");
-            }
-            return self.export_invalid("APIExportNotFound", "Error", why);
+        let path = if reference.path.is_empty() {
+            self.snapshot.cluster.as_str()
+        } else {
+            &reference.path
         };
-        let export_spec: ApiExportSpec = api::part(export, "spec");
+        let Some((export_cluster, export)) = self.binding.export else {
+            let mut message = format!("APIExport {path}|{} not found", reference.name);
+            if let Some(cluster) = self.new.text(&["status", "apiExportClusterName"]) {
+                // The path may now resolve to a different cluster.
+                message += &format!(
+                    " in the logical cluster {cluster}, to which this APIBinding is bound"
+                );
+            }
+            return self.set_export_invalid("APIExportNotFound", "Error", message);
+        };
+        let export_spec: ApiExportSpec = api::parse_field(export, "spec");
         let claims = export.at(&["spec", "permissionClaims"]).cloned();
         match claims.filter(|_| !export_spec.permission_claims.is_empty()) {
             Some(claims) => {
@@ -187,30 +201,35 @@ impl Pass<'_, '_> {
         }
         let identity = export.text(&["status", "identityHash"]).unwrap_or("");
         if identity.is_empty() {
-            let why = format!("APIExport {path}|{} is missing status.identityHash", reference.name);
-            return self.export_invalid("MissingIdentityHash", "Warning", why);
+            let message =
+                format!("APIExport {path}|{} is missing status.identityHash", reference.name);
+            return self.set_export_invalid("MissingIdentityHash", "Warning", message);
         }
         let status = self.new.map_mut(&["status"]);
         status.insert("apiExportClusterName".into(), export_cluster.as_str().into());
-        if let Some(missing) = self.b.exported.iter().find(|e| e.schema.is_none()) {
-            let why = format!(
+        if let Some(missing) = self.binding.exported.iter().find(|e| e.schema.is_none()) {
+            let message = format!(
                 "Invalid APIExport. Please contact the APIExport owner to resolve: APIResourceSchema {:?} not found",
                 missing.schema_name
             );
-            return self.export_invalid("InternalError", "Error", why);
+            return self.set_export_invalid("InternalError", "Error", message);
         }
         let Some(skipped) = self.lock() else { return };
-        self.resources(identity, &skipped);
+        self.bind_resources(identity, &skipped);
     }
 
-    /// Takes the resources in the LogicalCluster; answers who holds those that others have.
+    /// Locks the exported resources in the LogicalCluster. Returns the locks that have other
+    /// holders, or `None` if the locks cannot be read.
     fn lock(&mut self) -> Option<BTreeMap<String, ResourceLock>> {
-        let own =
-            ResourceLock { binding: self.b.object.name().to_owned(), ..ResourceLock::default() };
-        let (reason, why) = match &mut self.shared.locks {
+        let own = ResourceLock {
+            binding: self.binding.object.name().to_owned(),
+            ..ResourceLock::default()
+        };
+        let (reason, message) = match &mut self.shared.locks {
             Some(Ok(locks)) => {
-                let resources = self.b.exported.iter().filter_map(group_resource);
-                let held = resources.filter_map(|gr| locks.take(&gr, &own).map(|lock| (gr, lock)));
+                let resources = self.binding.exported.iter().filter_map(group_resource);
+                let held =
+                    resources.filter_map(|gr| locks.try_acquire(&gr, &own).map(|lock| (gr, lock)));
                 return Some(held.collect());
             }
             Some(Err(error)) => (
@@ -222,62 +241,72 @@ impl Pass<'_, '_> {
                 "logicalclusters.core.kcp.io \"cluster\" not found".to_owned(),
             ),
         };
-        self.not_up_to_date(reason, "Error", format!("Unable to bind APIs: {why}"));
+        self.set_not_up_to_date(reason, "Error", format!("Unable to bind APIs: {message}"));
         None
     }
 
-    fn resources(&mut self, identity: &str, skipped: &BTreeMap<String, ResourceLock>) {
+    fn bind_resources(&mut self, identity: &str, skipped: &BTreeMap<String, ResourceLock>) {
         let mut waiting = Vec::new();
-        let by_root = self.b.export.is_some_and(|(cluster, _)| *cluster == ClusterName::root());
-        for exported in self.b.exported {
+        let is_root_export =
+            self.binding.export.is_some_and(|(cluster, _)| *cluster == ClusterName::root());
+        for exported in self.binding.exported {
             let (Some(schema), Some(gr)) = (&exported.schema, group_resource(exported)) else {
                 continue;
             };
             if skipped.contains_key(&gr) {
                 continue;
             }
-            if let Some(why) = conflict::check(self.b.object.name(), schema, by_root, self.b.others)
-            {
-                self.not_up_to_date(
+            if let Some(message) = conflict::check(
+                self.binding.object.name(),
+                schema,
+                is_root_export,
+                self.binding.others,
+            ) {
+                self.set_not_up_to_date(
                     "NamingConflicts",
                     "Error",
-                    format!("Unable to bind APIs: {why}"),
+                    format!("Unable to bind APIs: {message}"),
                 );
                 return;
             }
             match &exported.crd {
                 None => {
                     let Ok(crd) = fp_kcp::bound::crd(schema) else {
-                        let why =
+                        let message =
                             "Invalid APIExport. Please contact the APIExport owner to resolve";
-                        return self.export_invalid("InternalError", "Error", why.into());
+                        return self.set_export_invalid("InternalError", "Error", message.into());
                     };
-                    let at = cluster_scoped(&ClusterName::system(system::BOUND_CRDS), gvr::crds());
-                    self.shared.first.push(Action::Create { at, object: crd });
+                    let target =
+                        cluster_scoped(&ClusterName::system(system::BOUND_CRDS), gvr::crds());
+                    self.shared.first_stage.push(Action::Create { target, object: crd });
                     waiting.push(exported.schema_name.clone());
                 }
                 Some(crd) if !is_established(crd) => waiting.push(exported.schema_name.clone()),
-                Some(crd) => self.bound(exported, schema, crd, identity),
+                Some(crd) => self.record_bound_resource(exported, schema, crd, identity),
             }
         }
         self.set(Condition::new_true(condition::API_EXPORT_VALID));
-        self.conclude(waiting, skipped);
+        self.set_final_status(waiting, skipped);
     }
 
-    fn conclude(&mut self, mut waiting: Vec<String>, skipped: &BTreeMap<String, ResourceLock>) {
+    fn set_final_status(
+        &mut self,
+        mut waiting: Vec<String>,
+        skipped: &BTreeMap<String, ResourceLock>,
+    ) {
         if !waiting.is_empty() {
             waiting.sort();
-            let why = format!("Waiting for API(s) to be established: {}", waiting.join(", "));
-            self.not_up_to_date("WaitingForEstablished", "Info", why);
+            let message = format!("Waiting for API(s) to be established: {}", waiting.join(", "));
+            self.set_not_up_to_date("WaitingForEstablished", "Info", message);
         } else if !skipped.is_empty() {
             let held = |(gr, lock): (&String, &ResourceLock)| {
                 format!("{gr}:{{{} {}}}", lock.binding, lock.crd)
             };
-            let why = format!(
+            let message = format!(
                 "Unable to bind APIs because they are bound by other APIBindings or CRDs: map[{}]",
                 skipped.iter().map(held).collect::<Vec<_>>().join(" ")
             );
-            self.not_up_to_date("NamingConflicts", "Error", why);
+            self.set_not_up_to_date("NamingConflicts", "Error", message);
         } else {
             self.set(Condition::new_true(condition::INITIAL_BINDING_COMPLETED));
             self.set(Condition::new_true(condition::BINDING_UP_TO_DATE));
@@ -285,17 +314,24 @@ impl Pass<'_, '_> {
         }
     }
 
-    /// Records one bound resource; storage versions are never forgotten.
-    fn bound(&mut self, exported: &Exported, schema: &Object, crd: &Object, identity: &str) {
+    /// Records a bound resource in the status. Storage versions are only ever added.
+    fn record_bound_resource(
+        &mut self,
+        exported: &ExportedResource,
+        schema: &Object,
+        crd: &Object,
+        identity: &str,
+    ) {
         let (group, plural) = group_plural(schema);
         let status = self.new.map_mut(&["status"]);
         let list = status.entry("boundResources").or_insert_with(|| Value::Array(Vec::new()));
         let Some(list) = list.as_array_mut() else { return };
-        let at = list.iter().position(|b| b["group"] == group && b["resource"] == plural);
+        let index = list.iter().position(|b| b["group"] == group && b["resource"] == plural);
         let mut versions = Vec::new();
         if exported.is_crd {
-            versions.extend(texts(crd.at(&["status", "storedVersions"])));
-            versions.extend(at.map(|i| texts(list[i].get("storageVersions"))).unwrap_or_default());
+            versions.extend(strings(crd.at(&["status", "storedVersions"])));
+            versions
+                .extend(index.map(|i| strings(list[i].get("storageVersions"))).unwrap_or_default());
             versions.sort();
             versions.dedup();
         }
@@ -307,14 +343,14 @@ impl Pass<'_, '_> {
         if !versions.is_empty() {
             entry["storageVersions"] = versions.into();
         }
-        match at {
+        match index {
             Some(i) => list[i] = entry,
             None => list.push(entry),
         }
     }
 }
 
-fn texts(list: Option<&Value>) -> Vec<String> {
+fn strings(list: Option<&Value>) -> Vec<String> {
     list.and_then(Value::as_array)
         .into_iter()
         .flatten()
@@ -328,8 +364,8 @@ fn group_plural(schema: &Object) -> (&str, &str) {
     (text(&["spec", "group"]), text(&["spec", "names", "plural"]))
 }
 
-/// `<resource>.<group>`, as the locks are keyed.
-fn group_resource(exported: &Exported) -> Option<String> {
+/// Returns the lock key, `<resource>.<group>`.
+fn group_resource(exported: &ExportedResource) -> Option<String> {
     let (group, plural) = group_plural(exported.schema.as_ref()?);
     Some(if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") })
 }

@@ -1,6 +1,6 @@
-//! What an APIExport needs next.
+//! Plans the writes for an APIExport.
 //!
-//! Rules: kcp `pkg/reconciler/apis/apiexport`.
+//! Follows kcp's `pkg/reconciler/apis/apiexport`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -13,27 +13,27 @@ use fp_object::meta::Meta;
 use serde_json::{Value, json};
 
 use crate::action::{self, Action, Plan};
-use crate::world::{Target, cluster_scoped, gvr};
+use crate::context::{CollectionRef, cluster_scoped, gvr};
 
-/// Where identities are kept unless the export says otherwise.
+/// The default namespace for identity secrets.
 pub const SECRET_NAMESPACE: &str = "kcp-system";
 
-pub struct Snapshot<'a> {
+pub struct ApiExportSnapshot<'a> {
     pub cluster: &'a ClusterName,
     /// The path of the export's workspace.
     pub path: &'a str,
     pub export: &'a Object,
     pub has_secret_ref: bool,
-    /// The secret that the export names, or would be given.
+    /// The referenced identity secret, or the default one if the export has no reference.
     pub secret: Option<&'a Object>,
     pub has_namespace: bool,
     pub has_slice: bool,
-    /// A new identity key: used when one is due.
+    /// A random identity key, used if the export needs one.
     pub fresh_key: String,
     pub now: &'a str,
 }
 
-pub fn plan(s: &Snapshot<'_>) -> Plan {
+pub fn plan(s: &ApiExportSnapshot<'_>) -> Plan {
     if s.export.is_deleting() {
         return Plan::none();
     }
@@ -42,22 +42,22 @@ pub fn plan(s: &Snapshot<'_>) -> Plan {
     let mut key = s.secret.and_then(secret_key);
     if !s.has_secret_ref {
         if s.secret.is_none() {
-            plan = make_identity(s, plan);
+            plan = create_identity(s, plan);
             key = Some(s.fresh_key.clone().into_bytes());
         }
         let secret_ref = json!({"namespace": SECRET_NAMESPACE, "name": s.export.name()});
         new.map_mut(&["spec", "identity"]).insert("secretRef".into(), secret_ref);
     }
-    identity(s, key.as_deref(), &mut new);
-    let mut writes: Vec<Action> = slice(s).into_iter().collect();
+    verify_identity(s, key.as_deref(), &mut new);
+    let mut writes: Vec<Action> = create_endpoint_slice(s).into_iter().collect();
     writes.extend(action::update(cluster_scoped(s.cluster, gvr::api_exports()), s.export, new));
     plan.then(writes)
 }
 
-fn make_identity(s: &Snapshot<'_>, plan: Plan) -> Plan {
-    let create = |at: Target, object: Value| {
+fn create_identity(s: &ApiExportSnapshot<'_>, plan: Plan) -> Plan {
+    let create = |target: CollectionRef, object: Value| {
         let Value::Object(object) = object else { unreachable!("an object literal") };
-        Action::Create { at, object }
+        Action::Create { target, object }
     };
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": SECRET_NAMESPACE}});
@@ -72,38 +72,43 @@ fn make_identity(s: &Snapshot<'_>, plan: Plan) -> Plan {
     if !s.has_namespace {
         first.push(create(cluster_scoped(s.cluster, gvr::namespaces()), namespace));
     }
-    let at = Target {
+    let target = CollectionRef {
         cluster: s.cluster.clone(),
         gvr: gvr::core("secrets"),
         namespace: SECRET_NAMESPACE.into(),
     };
-    plan.then(first).then(vec![create(at, secret)])
+    plan.then(first).then(vec![create(target, secret)])
 }
 
 fn secret_key(secret: &Object) -> Option<Vec<u8>> {
     STANDARD.decode(secret.text(&["data", "key"])?).ok()
 }
 
-/// Stores the hash of the key once; from then on it must stay the same.
-fn identity(s: &Snapshot<'_>, key: Option<&[u8]>, new: &mut Object) {
-    let known = new.text(&["status", "identityHash"]).unwrap_or("").to_owned();
-    let invalid = |why: String| {
-        Condition::new_false(condition::IDENTITY_VALID, "IdentityVerificationFailed", "Error", why)
+/// Records the hash of the key on first use, and afterwards verifies that it has not changed.
+fn verify_identity(s: &ApiExportSnapshot<'_>, key: Option<&[u8]>, new: &mut Object) {
+    let recorded = new.text(&["status", "identityHash"]).unwrap_or("").to_owned();
+    let invalid = |message: String| {
+        Condition::new_false(
+            condition::IDENTITY_VALID,
+            "IdentityVerificationFailed",
+            "Error",
+            message,
+        )
     };
     let outcome = match key.map(hash::identity_hash) {
         None => invalid("identity secret is missing or has no data key".into()),
-        Some(hash) if known.is_empty() || known == hash => {
+        Some(hash) if recorded.is_empty() || recorded == hash => {
             new.map_mut(&["status"]).insert("identityHash".into(), hash.into());
             Condition::new_true(condition::IDENTITY_VALID)
         }
         Some(hash) => invalid(format!(
-            "hash mismatch: identity secret hash {hash:?} must match status.identityHash {known:?}"
+            "hash mismatch: identity secret hash {hash:?} must match status.identityHash {recorded:?}"
         )),
     };
     conditions::set(new, s.now, outcome);
 }
 
-fn slice(s: &Snapshot<'_>) -> Option<Action> {
+fn create_endpoint_slice(s: &ApiExportSnapshot<'_>) -> Option<Action> {
     if s.has_slice || s.export.annotation(names::SKIP_ENDPOINT_SLICE).is_some() {
         return None;
     }
@@ -122,5 +127,5 @@ fn slice(s: &Snapshot<'_>) -> Option<Action> {
         "spec": {"export": {"name": s.export.name(), "path": s.path}},
     });
     let Value::Object(object) = object else { return None };
-    Some(Action::Create { at: cluster_scoped(s.cluster, gvr::endpoint_slices()), object })
+    Some(Action::Create { target: cluster_scoped(s.cluster, gvr::endpoint_slices()), object })
 }

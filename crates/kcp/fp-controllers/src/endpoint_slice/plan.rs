@@ -1,6 +1,6 @@
-//! What an APIExportEndpointSlice says.
+//! Plans the status of an APIExportEndpointSlice.
 //!
-//! Rules: kcp `pkg/reconciler/apis/apiexportendpointslice` and `...urls`.
+//! Follows kcp's `pkg/reconciler/apis/apiexportendpointslice` and `...urls`.
 
 use fp_base::ClusterName;
 use fp_kcp::conditions::{self, Condition};
@@ -11,62 +11,69 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use crate::action::{self, Plan};
-use crate::world::{cluster_scoped, gvr};
+use crate::context::{cluster_scoped, gvr};
 
-pub struct Snapshot<'a> {
+pub struct EndpointSliceSnapshot<'a> {
     pub slice: &'a Object,
     pub cluster: &'a ClusterName,
-    /// The export's path, the slice's own cluster when it gives none.
+    /// The export's path. Defaults to the slice's own cluster.
     pub path: &'a str,
     /// The export's cluster, if the export exists.
     pub export: Option<&'a ClusterName>,
-    /// The partition that the slice names, if it names one, and if that exists.
+    /// The referenced partition. `None` if there is no reference, `Some(None)` if the partition
+    /// does not exist.
     pub partition: Option<Option<&'a Object>>,
     pub shard_labels: &'a [(Box<str>, Box<str>)],
     pub virtual_workspace_url: &'a str,
-    /// That of every shard, as it stands in its object.
+    /// The virtual workspace URLs from all Shard objects.
     pub shard_urls: &'a [String],
-    /// This shard has a binding to the export.
+    /// Whether this shard has a binding to the export.
     pub has_bindings: bool,
     pub now: &'a str,
 }
 
-pub fn plan(s: &Snapshot<'_>) -> Plan {
+pub fn plan(s: &EndpointSliceSnapshot<'_>) -> Plan {
     let mut new = s.slice.clone();
-    if let Some(selector) = conditions_of(s, &mut new) {
-        // A selector of everything prints as nothing, which Go leaves out.
+    if let Some(selector) = validate_references(s, &mut new) {
+        // A selector that matches everything is formatted as an empty string, which Go omits.
         match selector.to_string() {
             text if text.is_empty() => new.remove_at(&["status", "shardSelector"]),
             text => new.map_mut(&["status"]).insert("shardSelector".into(), text.into()),
         };
-        endpoint(s, &selector, &mut new);
+        update_endpoints(s, &selector, &mut new);
     }
-    let at = cluster_scoped(s.cluster, gvr::endpoint_slices());
-    Plan::none().then(action::update(at, s.slice, new).into_iter().collect())
+    let target = cluster_scoped(s.cluster, gvr::endpoint_slices());
+    Plan::none().then(action::update(target, s.slice, new).into_iter().collect())
 }
 
-/// Says whether the references hold; the selector when they do.
-fn conditions_of(s: &Snapshot<'_>, new: &mut Object) -> Option<LabelSelector> {
+/// Sets the conditions for the export and partition references. Returns the shard selector if both
+/// are valid.
+fn validate_references(s: &EndpointSliceSnapshot<'_>, new: &mut Object) -> Option<LabelSelector> {
     let name = s.slice.text(&["spec", "export", "name"]).unwrap_or("");
     if s.export.is_none() {
         new.remove_at(&["status", "endpoints"]);
-        let why = format!("Error getting APIExport {}|{name}", s.path);
+        let message = format!("Error getting APIExport {}|{name}", s.path);
         conditions::set(
             new,
             s.now,
-            Condition::new_false(condition::API_EXPORT_VALID, "APIExportNotFound", "Error", why),
+            Condition::new_false(
+                condition::API_EXPORT_VALID,
+                "APIExportNotFound",
+                "Error",
+                message,
+            ),
         );
         return None;
     }
     conditions::set(new, s.now, Condition::new_true(condition::API_EXPORT_VALID));
-    let invalid = |new: &mut Object, why: String| {
-        let bad = Condition::new_false(
+    let invalid = |new: &mut Object, message: String| {
+        let failed = Condition::new_false(
             condition::PARTITION_VALID,
             "PartitionInvalidReference",
             "Error",
-            why,
+            message,
         );
-        conditions::set(new, s.now, bad);
+        conditions::set(new, s.now, failed);
         None
     };
     let selector = match s.partition {
@@ -88,27 +95,29 @@ fn conditions_of(s: &Snapshot<'_>, new: &mut Object) -> Option<LabelSelector> {
     Some(selector)
 }
 
-/// This shard's endpoint: there while the shard is selected and has a binding. A shard that was
-/// started at another address leaves an endpoint that is nobody's; Go's apply takes it away with
-/// the fields that it owns.
-fn endpoint(s: &Snapshot<'_>, selector: &LabelSelector, new: &mut Object) {
+/// Adds this shard's endpoint if the shard is selected and has a binding, and removes it if there
+/// is no binding.
+///
+/// Also removes the stale endpoint that a shard leaves behind when its address changes. In Go kcp,
+/// server-side apply does that through field ownership.
+fn update_endpoints(s: &EndpointSliceSnapshot<'_>, selector: &LabelSelector, new: &mut Object) {
     let Some(export) = s.export else { return };
     let name = s.slice.text(&["spec", "export", "name"]).unwrap_or("");
-    let below = format!("/services/apiexport/{export}/{name}");
-    let own = format!("{}{below}", s.virtual_workspace_url);
+    let suffix = format!("/services/apiexport/{export}/{name}");
+    let own_url = format!("{}{suffix}", s.virtual_workspace_url);
     let list =
         new.at(&["status", "endpoints"]).and_then(Value::as_array).cloned().unwrap_or_default();
     let mut endpoints: Vec<Value> = list;
     endpoints.retain(|e| {
-        let base = e["url"].as_str().and_then(|url| url.strip_suffix(&below));
+        let base = e["url"].as_str().and_then(|url| url.strip_suffix(&suffix));
         base.is_some_and(|base| {
             base == s.virtual_workspace_url || s.shard_urls.iter().any(|u| u == base)
         })
     });
-    let has = endpoints.iter().any(|e| e["url"] == own.as_str());
+    let is_listed = endpoints.iter().any(|e| e["url"] == own_url.as_str());
     match (s.has_bindings, selector.matches(s.shard_labels)) {
-        (true, true) if !has => endpoints.push(json!({"url": own})),
-        (false, _) => endpoints.retain(|e| e["url"] != own.as_str()),
+        (true, true) if !is_listed => endpoints.push(json!({"url": own_url})),
+        (false, _) => endpoints.retain(|e| e["url"] != own_url.as_str()),
         _ => {}
     }
     if endpoints.is_empty() {
@@ -125,17 +134,17 @@ mod tests {
     use super::*;
     use crate::action::Action;
 
-    /// The status that a pass writes into a slice with these endpoints, at `https://new`.
+    /// Checks the status that a shard at `https://new` writes to a slice with these endpoints.
     fn check(endpoints: &[&str], has_bindings: bool, shard_urls: &[&str], want: Expect) {
-        let of = |base: &&str| json!({"url": format!("{base}/services/apiexport/root/x")});
-        let endpoints: Vec<Value> = endpoints.iter().map(of).collect();
+        let to_endpoint = |base: &&str| json!({"url": format!("{base}/services/apiexport/root/x")});
+        let endpoints: Vec<Value> = endpoints.iter().map(to_endpoint).collect();
         let slice = json!({
             "metadata": {"name": "x"},
             "spec": {"export": {"name": "x"}},
             "status": {"shardSelector": "", "endpoints": endpoints},
         });
         let root = ClusterName::root();
-        let plan = plan(&Snapshot {
+        let plan = plan(&EndpointSliceSnapshot {
             slice: slice.as_object().expect("an object"),
             cluster: &root,
             path: "root",
@@ -159,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_are_those_of_shards_that_there_are() {
+    fn only_lists_endpoints_of_existing_shards() {
         check(
             &[],
             true,

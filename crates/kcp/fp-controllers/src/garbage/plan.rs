@@ -1,4 +1,4 @@
-//! What becomes of a dependent.
+//! Decides whether to keep, update or delete a dependent.
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
@@ -10,84 +10,87 @@ use fp_object::{Object, Value};
 use fp_verbs::request::options::Propagation;
 use memchr::memmem::Finder;
 
-/// Keeps an owner until its dependents have been let go.
+/// The finalizer that keeps an owner until its dependents have been orphaned.
 pub const ORPHAN: &str = "orphan";
-/// Keeps an owner until the dependents that block it are gone.
+/// The finalizer that keeps an owner until its blocking dependents have been deleted.
 pub const FOREGROUND: &str = "foregroundDeletion";
 
-/// One of an object's owners, as it names it.
+/// An entry of `metadata.ownerReferences`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Reference {
+pub struct OwnerReference {
     pub api_version: String,
     pub kind: String,
     pub name: String,
     pub uid: String,
-    /// The object blocks this owner's deletion (`blockOwnerDeletion`).
+    /// Whether the dependent blocks this owner's deletion (`blockOwnerDeletion`).
     pub blocks: bool,
 }
 
-/// What is known of an owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Owner {
-    Solid,
-    /// It is being deleted, and waits for its dependents.
-    Waits,
-    /// Like `Waits`, but its grace period is not over. It does not cause a write on its own.
-    WaitsSoon,
+pub enum OwnerState {
+    Present,
+    /// The owner is terminating and waiting for its dependents.
+    Waiting,
+    /// Like `Waiting`, but the owner's delay has not elapsed. This state alone never causes a
+    /// write.
+    WaitingDelayed,
     Gone,
-    /// Nobody serves its kind here: nothing may be concluded.
+    /// The cluster does not serve the owner's kind, or the reference is invalid.
     Unknown,
 }
 
 #[derive(Debug, PartialEq)]
 pub enum Verdict {
     Keep,
-    /// These owners are to be taken out: another keeps the object.
-    LetGo(HashSet<String>),
+    /// Remove the references to these owners. Another owner keeps the object alive.
+    RemoveOwners(HashSet<String>),
     Delete(Propagation),
 }
 
-/// Whether a body may have owners, without parsing it.
-pub fn may_name_owners(json: &[u8]) -> bool {
+/// Returns whether an object may have owner references, without parsing it.
+pub fn may_have_owners(json: &[u8]) -> bool {
     static FINDER: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new("\"ownerReferences\""));
     FINDER.find(json).is_some()
 }
 
-/// Whether a body may have a finalizer of the collector.
-pub fn may_wait(json: &[u8]) -> bool {
+/// Returns whether an object may have a garbage collection finalizer, without parsing it.
+pub fn may_have_gc_finalizer(json: &[u8]) -> bool {
     static FINDERS: LazyLock<[Finder<'static>; 2]> =
         LazyLock::new(|| [Finder::new("\"orphan\""), Finder::new("\"foregroundDeletion\"")]);
     FINDERS.iter().any(|finder| finder.find(json).is_some())
 }
 
-pub fn references(object: &Object) -> Vec<Reference> {
-    let text = |of: &Value, key: &str| of[key].as_str().unwrap_or("").to_owned();
-    let reference = |of: &Value| Reference {
-        api_version: text(of, "apiVersion"),
-        kind: text(of, "kind"),
-        name: text(of, "name"),
-        uid: text(of, "uid"),
-        blocks: of["blockOwnerDeletion"] == true,
+pub fn references(object: &Object) -> Vec<OwnerReference> {
+    let text = |value: &Value, key: &str| value[key].as_str().unwrap_or("").to_owned();
+    let reference = |value: &Value| OwnerReference {
+        api_version: text(value, "apiVersion"),
+        kind: text(value, "kind"),
+        name: text(value, "name"),
+        uid: text(value, "uid"),
+        blocks: value["blockOwnerDeletion"] == true,
     };
     owners(object).iter().map(reference).collect()
 }
 
-/// `owners` by their uids; `has_dependents`: the object owns others itself.
-pub fn verdict(object: &Object, owners: &[(String, Owner)], has_dependents: bool) -> Verdict {
+/// Decides what to do with `object`, given the UID and state of each owner and whether it has
+/// dependents of its own.
+pub fn verdict(object: &Object, owners: &[(String, OwnerState)], has_dependents: bool) -> Verdict {
     let finalizers = object.finalizers();
-    let is = |state: Owner| owners.iter().any(|(_, o)| *o == state);
-    if is(Owner::Unknown) || !(is(Owner::Waits) || is(Owner::Gone)) {
+    let any_owner_is = |state: OwnerState| owners.iter().any(|(_, o)| *o == state);
+    if any_owner_is(OwnerState::Unknown)
+        || !(any_owner_is(OwnerState::Waiting) || any_owner_is(OwnerState::Gone))
+    {
         return Verdict::Keep;
     }
-    // On its way already; one that waits for its own dependents is seen as an owner.
+    // Already terminating. If it is waiting for its own dependents, it is handled as an owner.
     if object.is_deleting() {
         return Verdict::Keep;
     }
-    if is(Owner::Solid) {
-        let lost = owners.iter().filter(|(_, o)| *o != Owner::Solid);
-        return Verdict::LetGo(lost.map(|(uid, _)| uid.clone()).collect());
+    if any_owner_is(OwnerState::Present) {
+        let removed = owners.iter().filter(|(_, o)| *o != OwnerState::Present);
+        return Verdict::RemoveOwners(removed.map(|(uid, _)| uid.clone()).collect());
     }
-    Verdict::Delete(if is(Owner::Waits) && has_dependents {
+    Verdict::Delete(if any_owner_is(OwnerState::Waiting) && has_dependents {
         Propagation::Foreground
     } else if finalizers.contains(&ORPHAN) {
         Propagation::Orphan
@@ -98,7 +101,7 @@ pub fn verdict(object: &Object, owners: &[(String, Owner)], has_dependents: bool
     })
 }
 
-/// Lets the owners of an object go without waiting for it.
+/// Clears `blockOwnerDeletion`, so that the object's owners no longer wait for it.
 pub fn unblock_owners(object: &mut Object) {
     let mut references = owners(object).to_vec();
     for blocks in references.iter_mut().filter_map(|r| r.get_mut("blockOwnerDeletion")) {
@@ -107,7 +110,7 @@ pub fn unblock_owners(object: &mut Object) {
     object.set_meta("ownerReferences", references);
 }
 
-pub fn without_owners(object: &mut Object, uids: &HashSet<String>) {
+pub fn remove_owners(object: &mut Object, uids: &HashSet<String>) {
     let kept: Vec<Value> = owners(object)
         .iter()
         .filter(|o| o["uid"].as_str().is_none_or(|uid| !uids.contains(uid)))
@@ -120,11 +123,11 @@ pub fn without_owners(object: &mut Object, uids: &HashSet<String>) {
     }
 }
 
-/// Whether an object has a finalizer of the collector.
-pub fn waits(entry: &Entry) -> bool {
+/// Returns whether an object has the `orphan` or `foregroundDeletion` finalizer.
+pub fn has_gc_finalizer(entry: &Entry) -> bool {
     let has =
         |object: &Object| object.finalizers().iter().any(|f| [ORPHAN, FOREGROUND].contains(f));
-    may_wait(&entry.json) && has(&entry.metadata())
+    may_have_gc_finalizer(&entry.json) && has(&entry.metadata())
 }
 
 #[cfg(test)]
@@ -139,53 +142,53 @@ mod tests {
 
     #[test]
     fn verdicts() {
-        use Owner::{Gone, Solid, Unknown, Waits, WaitsSoon};
+        use OwnerState::{Gone, Present, Unknown, Waiting, WaitingDelayed};
         use Propagation::{Background, Foreground, Orphan};
         let plain = object(json!({}));
-        let of = |object: &Object, owners: &[Owner], has: bool| {
-            let owners: Vec<(String, Owner)> =
+        let decide = |object: &Object, owners: &[OwnerState], has: bool| {
+            let owners: Vec<(String, OwnerState)> =
                 owners.iter().enumerate().map(|(i, o)| (format!("u{i}"), *o)).collect();
             verdict(object, &owners, has)
         };
-        assert_eq!(of(&plain, &[], false), Verdict::Keep);
-        assert_eq!(of(&plain, &[Solid], false), Verdict::Keep);
-        assert_eq!(of(&plain, &[Gone, Unknown], false), Verdict::Keep);
-        assert_eq!(of(&plain, &[Gone], false), Verdict::Delete(Background));
-        assert_eq!(of(&plain, &[Gone, Gone], true), Verdict::Delete(Background));
-        assert_eq!(of(&plain, &[Waits], false), Verdict::Delete(Background));
-        assert_eq!(of(&plain, &[Waits], true), Verdict::Delete(Foreground));
-        let lost = Verdict::LetGo(["u0".into(), "u2".into()].into());
-        assert_eq!(of(&plain, &[Gone, Solid, Waits], true), lost);
-        // Owners that are about to go are let go in the same write, but cause none.
-        assert_eq!(of(&plain, &[WaitsSoon, Solid, Waits], true), lost);
-        assert_eq!(of(&plain, &[WaitsSoon, Solid], true), Verdict::Keep);
-        assert_eq!(of(&plain, &[WaitsSoon], true), Verdict::Keep);
-        assert_eq!(of(&plain, &[WaitsSoon, Gone], false), Verdict::Delete(Background));
+        assert_eq!(decide(&plain, &[], false), Verdict::Keep);
+        assert_eq!(decide(&plain, &[Present], false), Verdict::Keep);
+        assert_eq!(decide(&plain, &[Gone, Unknown], false), Verdict::Keep);
+        assert_eq!(decide(&plain, &[Gone], false), Verdict::Delete(Background));
+        assert_eq!(decide(&plain, &[Gone, Gone], true), Verdict::Delete(Background));
+        assert_eq!(decide(&plain, &[Waiting], false), Verdict::Delete(Background));
+        assert_eq!(decide(&plain, &[Waiting], true), Verdict::Delete(Foreground));
+        let removed = Verdict::RemoveOwners(["u0".into(), "u2".into()].into());
+        assert_eq!(decide(&plain, &[Gone, Present, Waiting], true), removed);
+        // Owners in `WaitingDelayed` are removed in the same write, but never cause one.
+        assert_eq!(decide(&plain, &[WaitingDelayed, Present, Waiting], true), removed);
+        assert_eq!(decide(&plain, &[WaitingDelayed, Present], true), Verdict::Keep);
+        assert_eq!(decide(&plain, &[WaitingDelayed], true), Verdict::Keep);
+        assert_eq!(decide(&plain, &[WaitingDelayed, Gone], false), Verdict::Delete(Background));
         let deleting = object(json!({"deletionTimestamp": "t"}));
-        assert_eq!(of(&deleting, &[Gone], false), Verdict::Keep);
-        let asked = object(json!({"finalizers": [ORPHAN]}));
-        assert_eq!(of(&asked, &[Gone], false), Verdict::Delete(Orphan));
-        let asked = object(json!({"finalizers": [FOREGROUND]}));
-        assert_eq!(of(&asked, &[Gone], false), Verdict::Delete(Foreground));
+        assert_eq!(decide(&deleting, &[Gone], false), Verdict::Keep);
+        let with_finalizer = object(json!({"finalizers": [ORPHAN]}));
+        assert_eq!(decide(&with_finalizer, &[Gone], false), Verdict::Delete(Orphan));
+        let with_finalizer = object(json!({"finalizers": [FOREGROUND]}));
+        assert_eq!(decide(&with_finalizer, &[Gone], false), Verdict::Delete(Foreground));
     }
 
     #[test]
-    fn owners_that_wait() {
+    fn reads_and_removes_owner_references() {
         let mut dependent = object(json!({"finalizers": ["a", ORPHAN], "ownerReferences": [
             {"uid": "x", "blockOwnerDeletion": true}, {"uid": "y"},
         ]}));
         let blocks: Vec<bool> = references(&dependent).iter().map(|r| r.blocks).collect();
         assert_eq!(blocks, [true, false]);
-        without_owners(&mut dependent, &["x".to_owned()].into());
+        remove_owners(&mut dependent, &["x".to_owned()].into());
         assert_eq!(references(&dependent).len(), 1);
-        without_owners(&mut dependent, &["y".to_owned()].into());
+        remove_owners(&mut dependent, &["y".to_owned()].into());
         dependent.remove_finalizer(ORPHAN);
         assert_eq!(Value::Object(dependent), json!({"metadata": {"finalizers": ["a"]}}));
-        assert!(may_name_owners(br#"{"ownerReferences":[]}"#) && !may_name_owners(b"{}"));
+        assert!(may_have_owners(br#"{"ownerReferences":[]}"#) && !may_have_owners(b"{}"));
         assert!(
-            may_wait(br#"["orphan"]"#)
-                && may_wait(br#"["foregroundDeletion"]"#)
-                && !may_wait(b"[]")
+            may_have_gc_finalizer(br#"["orphan"]"#)
+                && may_have_gc_finalizer(br#"["foregroundDeletion"]"#)
+                && !may_have_gc_finalizer(b"[]")
         );
     }
 }

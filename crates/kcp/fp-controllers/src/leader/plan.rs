@@ -1,8 +1,9 @@
-//! Who acquires, renews and loses: decisions over a Lease, without a clock of their own.
+//! Pure functions that decide when to acquire, renew or give up the Lease.
 //!
-//! Rules: client-go's `tools/leaderelection`. Times of the record are for people: another host's
-//! clock decides nothing. What counts is how long ago, by this process's monotonic clock, a state
-//! of the Lease was first seen here, and how long its holder said that it is good for.
+//! Follows client-go's `tools/leaderelection`. The timestamps in the Lease are informational, so
+//! another host's clock never affects a decision. Expiry depends only on the duration set by the
+//! holder, and on when this process first saw the current version according to its own monotonic
+//! clock.
 
 use std::time::Duration;
 
@@ -10,100 +11,109 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-/// How an election is run; the names are client-go's.
+/// Election settings, named as in client-go.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Who stands: another one in every process.
+    /// The candidate's identity, unique to each process.
     pub identity: String,
     pub namespace: String,
     pub name: String,
-    /// Whole seconds: the Lease holds no finer number.
+    /// Must be a whole number of seconds, which is all that a Lease can store.
     pub lease_duration: Duration,
-    /// A leader that has not renewed for this long leads no more.
+    /// A leader steps down if it has not renewed the Lease for this long.
     pub renew_deadline: Duration,
     pub retry_period: Duration,
 }
 
 impl Config {
-    /// The name of the Lease that is written only when leadership changes hands.
+    /// Returns the name of the epoch Lease, which is only written when leadership changes.
     pub fn epoch_name(&self) -> String {
         format!("{}-epoch", self.name)
     }
 }
 
-/// What one that waits does.
+/// The next action of a server that is not the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stand {
-    /// Writes itself into the Lease: optimistically, so of several one succeeds.
+pub enum CandidateAction {
+    /// Try to acquire the Lease. Optimistic concurrency ensures that only one candidate succeeds.
     Acquire,
-    /// Looks again when the Lease changes, at the latest after this time.
+    /// Check again when the Lease changes or this time has elapsed.
     Wait(Duration),
 }
 
-/// `lease` is the newest state seen; it was first seen `seen_ago`.
-pub fn stand(config: &Config, lease: Option<&Object>, seen_ago: Duration) -> Stand {
-    let Some(lease) = lease else { return Stand::Acquire };
+/// Decides what a candidate does next. `lease` is the latest observed version, and `seen_ago` is
+/// the time since it was first observed.
+pub fn candidate_action(
+    config: &Config,
+    lease: Option<&Object>,
+    seen_ago: Duration,
+) -> CandidateAction {
+    let Some(lease) = lease else { return CandidateAction::Acquire };
     let holder = holder(lease);
     if holder.is_empty() || holder == config.identity {
-        return Stand::Acquire;
+        return CandidateAction::Acquire;
     }
     match duration(lease).saturating_sub(seen_ago) {
-        Duration::ZERO => Stand::Acquire,
-        left => Stand::Wait(left),
+        Duration::ZERO => CandidateAction::Acquire,
+        remaining => CandidateAction::Wait(remaining),
     }
 }
 
-/// What one that leads does.
+/// The next action of the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Hold {
+pub enum LeaderAction {
     Renew,
-    /// Looks again when the Lease changes, at the latest after this time.
+    /// Check again when the Lease changes or this time has elapsed.
     Wait(Duration),
-    Lost(Loss),
+    Lost(LossReason),
 }
 
-/// Why a leader leads no more.
+/// The reason leadership was lost.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Loss {
-    #[error("{0} leads now")]
+pub enum LossReason {
+    #[error("{0} is now the leader")]
     Taken(String),
     #[error("the lease was deleted")]
     Deleted,
-    #[error("the epoch's lease was written or deleted")]
+    #[error("the epoch lease was modified or deleted")]
     Epoch,
     #[error("the lease was not renewed within the deadline")]
     Late,
 }
 
-/// `lease` is the newest state seen, perhaps not yet the leader's own last write; `epoch_holds`
-/// says that the epoch is as the leader wrote it. `renewed_ago` is counted from before that write
-/// was begun, `tried_ago` from the last attempt.
-pub fn hold(
+/// Decides what the leader does next.
+///
+/// `lease` is the latest observed version, which may predate the leader's last write.
+/// `is_epoch_current` is true if the epoch is unchanged since the leader wrote it. `renewed_ago` is
+/// measured from the start of the last successful renewal, and `tried_ago` from the last attempt.
+pub fn leader_action(
     config: &Config,
     lease: Option<&Object>,
-    epoch_holds: bool,
+    is_epoch_current: bool,
     renewed_ago: Duration,
     tried_ago: Duration,
-) -> Hold {
+) -> LeaderAction {
     match lease.map(holder) {
-        None => return Hold::Lost(Loss::Deleted),
-        Some(other) if other != config.identity => return Hold::Lost(Loss::Taken(other.into())),
-        // Whoever wrote it: this leader's writes are refused from now on.
-        Some(_) if !epoch_holds => return Hold::Lost(Loss::Epoch),
+        None => return LeaderAction::Lost(LossReason::Deleted),
+        Some(other) if other != config.identity => {
+            return LeaderAction::Lost(LossReason::Taken(other.into()));
+        }
+        // This leader's writes are now rejected, regardless of who changed the epoch.
+        Some(_) if !is_epoch_current => return LeaderAction::Lost(LossReason::Epoch),
         Some(_) => {}
     }
     if renewed_ago >= config.renew_deadline {
-        return Hold::Lost(Loss::Late);
+        return LeaderAction::Lost(LossReason::Late);
     }
     match config.retry_period.saturating_sub(tried_ago) {
-        Duration::ZERO => Hold::Renew,
-        left => Hold::Wait(left.min(config.renew_deadline - renewed_ago)),
+        Duration::ZERO => LeaderAction::Renew,
+        remaining => LeaderAction::Wait(remaining.min(config.renew_deadline - renewed_ago)),
     }
 }
 
-/// The Lease that says that this one leads since `now`; what else the old one holds stays.
+/// Returns the Lease as acquired by this server at `now`. Other fields of `old` are preserved.
 pub fn acquired(config: &Config, old: Option<&Object>, now: &str) -> Object {
-    let mut lease = old.cloned().unwrap_or_else(|| new(config, &config.name));
+    let mut lease = old.cloned().unwrap_or_else(|| new_lease(config, &config.name));
     let transitions = match old {
         None => 0,
         Some(old) if holder(old) == config.identity => transitions(old),
@@ -123,14 +133,14 @@ pub fn acquired(config: &Config, old: Option<&Object>, now: &str) -> Object {
     lease
 }
 
-/// The same Lease, renewed at `now`.
+/// Returns the Lease renewed at `now`.
 pub fn renewed(lease: &Object, now: &str) -> Object {
     let mut lease = lease.clone();
     lease.map_mut(&["spec"]).insert("renewTime".into(), now.into());
     lease
 }
 
-/// The Lease without a holder, as client-go's ReleaseOnCancel leaves it.
+/// Returns the Lease without a holder, like client-go's `ReleaseOnCancel`.
 pub fn released(lease: &Object, now: &str) -> Object {
     let mut lease = lease.clone();
     let spec = lease.map_mut(&["spec"]);
@@ -141,19 +151,19 @@ pub fn released(lease: &Object, now: &str) -> Object {
     lease
 }
 
-/// The epoch of the leader that `lease` names. Once another has led between, or the lease was
-/// released, it differs from every earlier one: each change of hands has its own number.
+/// Returns the epoch Lease for the holder of `lease`. It includes the transition count, so it
+/// differs from all earlier epochs after a change of leader or a release.
 pub fn epoch(config: &Config, old: Option<&Object>, lease: &Object) -> Object {
-    let mut epoch = old.cloned().unwrap_or_else(|| new(config, &config.epoch_name()));
+    let mut epoch = old.cloned().unwrap_or_else(|| new_lease(config, &config.epoch_name()));
     let spec = epoch.map_mut(&["spec"]);
-    for member in ["holderIdentity", "acquireTime", "leaseTransitions"] {
-        let value = lease.at(&["spec", member]).cloned().unwrap_or_default();
-        spec.insert(member.into(), value);
+    for field in ["holderIdentity", "acquireTime", "leaseTransitions"] {
+        let value = lease.at(&["spec", field]).cloned().unwrap_or_default();
+        spec.insert(field.into(), value);
     }
     epoch
 }
 
-fn new(config: &Config, name: &str) -> Object {
+fn new_lease(config: &Config, name: &str) -> Object {
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
         "metadata": {"name": name, "namespace": config.namespace},

@@ -1,5 +1,5 @@
-//! The APIBindings that a workspace's types promise: made while it initializes, and kept up to
-//! date for types whose lifecycle is `Maintain`.
+//! The default APIBindings of a workspace's types. They are created during initialization, and kept
+//! up to date for types whose lifecycle is `Maintain`.
 
 use fp_base::ClusterName;
 use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
@@ -10,92 +10,92 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::snapshot::{Promised, Snapshot, Wanted};
+use super::snapshot::{DefaultBindings, DesiredBinding, LogicalClusterSnapshot};
 use crate::action::{self, Action, create};
-use crate::world::{cluster_scoped, gvr};
+use crate::context::{cluster_scoped, gvr};
 
-/// Adds the bindings that are due to `made`, and takes `system:apibindings` out of `left` when all
-/// are bound.
+/// Appends the necessary binding writes to `writes`. Removes `system:apibindings` from
+/// `pending_initializers` once all bindings are bound.
 pub(super) fn plan(
-    s: &Snapshot<'_>,
-    promised: &Promised<'_>,
+    s: &LogicalClusterSnapshot<'_>,
+    defaults: &DefaultBindings<'_>,
     new: &mut Object,
-    left: &mut Vec<String>,
-    made: &mut Vec<Action>,
+    pending_initializers: &mut Vec<String>,
+    writes: &mut Vec<Action>,
 ) {
-    let initializing = left.iter().any(|i| i == names::API_BINDINGS_INITIALIZER);
-    let wanted = match &promised.wanted {
-        Ok(wanted) => wanted,
-        Err(why) if initializing => {
-            let why = format!("error resolving transitive set of workspace types: {why}");
-            let bad = Condition::new_false(
+    let initializing = pending_initializers.iter().any(|i| i == names::API_BINDINGS_INITIALIZER);
+    let desired = match &defaults.desired {
+        Ok(desired) => desired,
+        Err(message) if initializing => {
+            let message = format!("error resolving transitive set of workspace types: {message}");
+            let failed = Condition::new_false(
                 condition::API_BINDINGS_INITIALIZED,
                 "WorkspaceTypesInvalid",
                 "Error",
-                why,
+                message,
             );
-            conditions::set(new, s.now, bad);
+            conditions::set(new, s.now, failed);
             return;
         }
         Err(_) => return,
     };
-    let due = |w: &&Wanted| initializing || w.maintain;
-    for want in wanted.iter().filter(due) {
-        made.extend(ensure(&s.cluster, want, promised));
+    let is_managed = |w: &&DesiredBinding| initializing || w.maintain;
+    for binding in desired.iter().filter(is_managed) {
+        writes.extend(ensure(&s.cluster, binding, defaults));
     }
     if initializing {
-        initialize(s, wanted, promised, new, left);
+        initialize(s, desired, defaults, new, pending_initializers);
     }
-    let maintained: Vec<&Wanted> = wanted.iter().filter(|w| w.maintain).collect();
-    let incomplete = incomplete(&maintained, promised);
+    let maintained: Vec<&DesiredBinding> = desired.iter().filter(|w| w.maintain).collect();
+    let incomplete = incomplete(&maintained, defaults);
     if incomplete.is_empty() {
         conditions::set(new, s.now, Condition::new_true(condition::API_BINDINGS_RECONCILED));
-    } else if s.waited_long {
-        let why = format!("APIBinding(s) not yet fully reconciled: {}", incomplete.join(", "));
-        let waits = Condition::new_false(
+    } else if s.is_overdue {
+        let message = format!("APIBinding(s) not yet fully reconciled: {}", incomplete.join(", "));
+        let waiting = Condition::new_false(
             condition::API_BINDINGS_RECONCILED,
             "WaitingOnAPIBindings",
             "Info",
-            why,
+            message,
         );
-        conditions::set(new, s.now, waits);
+        conditions::set(new, s.now, waiting);
     }
 }
 
 fn initialize(
-    s: &Snapshot<'_>,
-    wanted: &[Wanted],
-    promised: &Promised<'_>,
+    s: &LogicalClusterSnapshot<'_>,
+    desired: &[DesiredBinding],
+    defaults: &DefaultBindings<'_>,
     new: &mut Object,
-    left: &mut Vec<String>,
+    pending_initializers: &mut Vec<String>,
 ) {
-    let set = |new: &mut Object, reason: &str, severity: &str, why: String| {
+    let set = |new: &mut Object, reason: &str, severity: &str, message: String| {
         let condition =
-            Condition::new_false(condition::API_BINDINGS_INITIALIZED, reason, severity, why);
+            Condition::new_false(condition::API_BINDINGS_INITIALIZED, reason, severity, message);
         conditions::set(new, s.now, condition);
     };
-    if wanted.iter().any(|w| w.object.is_none()) {
-        let why = "encountered errors: unable to complete initialization: unable to find at least 1 APIExport";
-        set(new, "APIBindingErrors", "Error", why.into());
+    if desired.iter().any(|w| w.object.is_none()) {
+        let message = "encountered errors: unable to complete initialization: unable to find at least 1 APIExport";
+        set(new, "APIBindingErrors", "Error", message.into());
         return;
     }
-    let incomplete = incomplete(&wanted.iter().collect::<Vec<_>>(), promised);
+    let incomplete = incomplete(&desired.iter().collect::<Vec<_>>(), defaults);
     if incomplete.is_empty() {
-        left.retain(|i| i != names::API_BINDINGS_INITIALIZER);
+        pending_initializers.retain(|i| i != names::API_BINDINGS_INITIALIZER);
         if conditions::get(new, condition::API_BINDINGS_INITIALIZED).is_some() {
             conditions::remove(new, condition::API_BINDINGS_INITIALIZED);
         }
-    } else if s.waited_long {
-        let why = format!("APIBinding(s) not yet fully bound: {}", incomplete.join(", "));
-        set(new, "WaitingOnAPIBindings", "Info", why);
+    } else if s.is_overdue {
+        let message = format!("APIBinding(s) not yet fully bound: {}", incomplete.join(", "));
+        set(new, "WaitingOnAPIBindings", "Info", message);
     }
 }
 
-/// What is not bound yet, as kcp lists it.
-fn incomplete(wanted: &[&Wanted], promised: &Promised<'_>) -> Vec<String> {
-    let mut out: Vec<String> = wanted
+/// Lists the bindings that are not bound yet, in kcp's wording.
+fn incomplete(desired: &[&DesiredBinding], defaults: &DefaultBindings<'_>) -> Vec<String> {
+    let mut out: Vec<String> = desired
         .iter()
-        .filter_map(|w| match promised.binding_of(&w.export) {
+        .filter_map(|w| match defaults.binding_of(&w.export) {
             None => Some(format!("for APIExport {}|{}", w.export.path, w.export.export)),
             Some(b) if !conditions::is_true(b, condition::INITIAL_BINDING_COMPLETED) => {
                 Some(b.name().to_owned())
@@ -114,22 +114,25 @@ fn incomplete(wanted: &[&Wanted], promised: &Promised<'_>) -> Vec<String> {
 }
 
 fn has_accepted_claims(binding: &Object) -> bool {
-    let spec: api::ApiBindingSpec = api::part(binding, "spec");
+    let spec: api::ApiBindingSpec = api::parse_field(binding, "spec");
     spec.permission_claims.iter().any(|c| c.state == "Accepted")
 }
 
-/// The write that makes the binding what it must be.
-fn ensure(cluster: &ClusterName, want: &Wanted, promised: &Promised<'_>) -> Option<Action> {
-    let export = want.object.as_ref()?;
-    let name = hash::default_binding_name(cluster, &want.export.path, &want.export.export);
-    let mut spec =
-        json!({"reference": {"export": {"path": want.export.path, "name": want.export.export}}});
-    let claims: ApiExportSpec = api::part(export, "spec");
+/// Returns the write that brings a binding to its desired state, if one is needed.
+fn ensure(
+    cluster: &ClusterName,
+    binding: &DesiredBinding,
+    defaults: &DefaultBindings<'_>,
+) -> Option<Action> {
+    let export = binding.object.as_ref()?;
+    let name = hash::default_binding_name(cluster, &binding.export.path, &binding.export.export);
+    let mut spec = json!({"reference": {"export": {"path": binding.export.path, "name": binding.export.export}}});
+    let claims: ApiExportSpec = api::parse_field(export, "spec");
     if !claims.permission_claims.is_empty() {
-        spec["permissionClaims"] = claims.permission_claims.iter().map(accepted).collect();
+        spec["permissionClaims"] = claims.permission_claims.iter().map(accept_claim).collect();
     }
-    let at = cluster_scoped(cluster, gvr::api_bindings());
-    match promised.bindings.iter().find(|b| b.name() == name) {
+    let target = cluster_scoped(cluster, gvr::api_bindings());
+    match defaults.bindings.iter().find(|b| b.name() == name) {
         None => {
             let object = json!({
                 "apiVersion": "apis.kcp.io/v1alpha2",
@@ -137,19 +140,19 @@ fn ensure(cluster: &ClusterName, want: &Wanted, promised: &Promised<'_>) -> Opti
                 "metadata": {"name": name},
                 "spec": spec,
             });
-            Some(create(at, object))
+            Some(create(target, object))
         }
-        Some(old) if want.maintain => {
+        Some(old) if binding.maintain => {
             let mut new = old.clone();
             new.insert("spec".into(), spec);
-            action::update(at, old, new)
+            action::update(target, old, new)
         }
         Some(_) => None,
     }
 }
 
-/// A claim as a default binding accepts it.
-fn accepted(claim: &PermissionClaim) -> Value {
+/// Converts an export's permission claim into an accepted claim for a default binding.
+fn accept_claim(claim: &PermissionClaim) -> Value {
     json!({
         "group": claim.group,
         "resource": claim.resource,

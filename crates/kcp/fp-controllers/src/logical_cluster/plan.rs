@@ -1,9 +1,10 @@
-//! What a LogicalCluster needs next: its phase and what follows from it, the objects that its type
-//! promises, and its owner's rights.
+//! Plans the writes for a LogicalCluster: its phase and derived metadata, the default objects of
+//! its type, and its owner's admin binding.
 //!
-//! Rules: kcp's `core/logicalcluster`, `tenancy/logicalcluster`, `tenancy/bootstrap`,
-//! `tenancy/initialization` and `tenancy/defaultapibindinglifecycle`. kcp has a
-//! controller for each, which meet at this one object; here one pass makes one write of it.
+//! Follows kcp's `core/logicalcluster`, `tenancy/logicalcluster`, `tenancy/bootstrap`,
+//! `tenancy/initialization` and `tenancy/defaultapibindinglifecycle`. In kcp these are separate
+//! controllers that all update the same object. Here, one reconcile combines them into a single
+//! update.
 
 use fp_base::ClusterName;
 use fp_kcp::api::{self, LogicalClusterSpec, Phase, UserInfo};
@@ -15,61 +16,68 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::bindings;
-use super::snapshot::Snapshot;
+use super::snapshot::LogicalClusterSnapshot;
 use crate::action::{self, Action, Plan, create};
-use crate::world::{cluster_scoped, gvr};
+use crate::context::{cluster_scoped, gvr};
 
-/// The initializer of `root:universal`, which this server acts for.
+/// The initializer of `root:universal`, which this server implements.
 pub const UNIVERSAL: &str = "root:universal";
 /// The namespaces of a universal workspace.
 const NAMESPACES: [&str; 2] = ["default", "kube-system"];
 
-pub fn plan(s: &Snapshot<'_>) -> Plan {
+pub fn plan(s: &LogicalClusterSnapshot<'_>) -> Plan {
     let mut new = s.object.clone();
-    phase(s, &mut new);
-    let mut made = Vec::new();
+    update_phase(s, &mut new);
+    let mut writes = Vec::new();
     if !s.object.is_deleting() {
-        made.extend(admin(s));
-        let owner_waits = !made.is_empty();
-        let mut left = initializers(&new);
-        if left.iter().any(|i| i == UNIVERSAL) {
-            let missing = universal(s);
+        writes.extend(create_admin_binding(s));
+        let is_admin_pending = !writes.is_empty();
+        let mut remaining = initializers(&new);
+        if remaining.iter().any(|i| i == UNIVERSAL) {
+            let missing = create_default_namespaces(s);
             if missing.is_empty() {
-                left.retain(|i| i != UNIVERSAL);
+                remaining.retain(|i| i != UNIVERSAL);
             }
-            made.extend(missing);
+            writes.extend(missing);
         }
-        if let Some(promised) = &s.promised {
-            bindings::plan(s, promised, &mut new, &mut left, &mut made);
+        if let Some(default_bindings) = &s.default_bindings {
+            bindings::plan(s, default_bindings, &mut new, &mut remaining, &mut writes);
         }
-        set_initializers(&mut new, &left);
-        if !owner_waits {
-            ready(s, &mut new);
+        set_initializers(&mut new, &remaining);
+        if !is_admin_pending {
+            finish_initialization(s, &mut new);
         }
     }
-    metadata(s, &mut new);
-    let at = cluster_scoped(&s.cluster, gvr::logical_clusters());
-    // What is made counts once it is seen, so nothing has to wait for it here.
-    made.extend(action::update(at, s.object, new));
-    Plan::none().then(made)
+    update_metadata(s, &mut new);
+    let target = cluster_scoped(&s.cluster, gvr::logical_clusters());
+    // New objects only count once a later reconcile observes them, so the update can run in the
+    // same stage.
+    writes.extend(action::update(target, s.object, new));
+    Plan::none().then(writes)
 }
 
-/// A LogicalCluster to create, with what follows from its spec: it begins as Initializing.
-pub fn begin(object: Object, cluster: &ClusterName, shard: &str, external_url: &str) -> Object {
-    let snapshot = Snapshot {
+/// Prepares a new LogicalCluster for creation. Sets the phase `Initializing` and the fields derived
+/// from the spec.
+pub fn with_initial_state(
+    object: Object,
+    cluster: &ClusterName,
+    shard: &str,
+    external_url: &str,
+) -> Object {
+    let snapshot = LogicalClusterSnapshot {
         cluster: cluster.clone(),
         object: &object,
         shard_name: shard,
         external_url,
         namespaces: &[],
         has_admin: false,
-        promised: None,
+        default_bindings: None,
         now: "",
-        waited_long: false,
+        is_overdue: false,
     };
     let mut new = object.clone();
-    phase(&snapshot, &mut new);
-    metadata(&snapshot, &mut new);
+    update_phase(&snapshot, &mut new);
+    update_metadata(&snapshot, &mut new);
     new
 }
 
@@ -77,17 +85,17 @@ fn set_phase(object: &mut Object, phase: Phase) {
     object.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
 }
 
-/// The entries of `status.initializers`.
+/// Returns the entries of `status.initializers`.
 pub fn initializers(object: &Object) -> Vec<String> {
     let list = object.at(&["status", "initializers"]).and_then(Value::as_array);
     list.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-fn set_initializers(object: &mut Object, left: &[String]) {
-    if left.is_empty() {
+fn set_initializers(object: &mut Object, remaining: &[String]) {
+    if remaining.is_empty() {
         object.remove_at(&["status", "initializers"]);
     } else {
-        object.map_mut(&["status"]).insert("initializers".into(), left.into());
+        object.map_mut(&["status"]).insert("initializers".into(), remaining.into());
     }
 }
 
@@ -96,9 +104,9 @@ fn terminators(object: &Object) -> Vec<String> {
     list.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
-/// The transitions that depend on nothing else. Scheduling to Initializing takes over what the
-/// spec lists, as admission does.
-fn phase(s: &Snapshot<'_>, new: &mut Object) {
+/// Applies the phase transitions that depend only on the object itself. Moving from `Scheduling` to
+/// `Initializing` copies the initializers and terminators from the spec, as admission does.
+fn update_phase(s: &LogicalClusterSnapshot<'_>, new: &mut Object) {
     let old = Phase::of(new);
     if s.object.is_deleting() {
         let next = if terminators(new).is_empty() { Phase::Deleting } else { Phase::Terminating };
@@ -107,7 +115,7 @@ fn phase(s: &Snapshot<'_>, new: &mut Object) {
     }
     match old {
         Phase::Scheduling => {
-            let spec: LogicalClusterSpec = api::part(new, "spec");
+            let spec: LogicalClusterSpec = api::parse_field(new, "spec");
             set_initializers(new, &spec.initializers);
             if !spec.terminators.is_empty() {
                 new.map_mut(&["status"]).insert("terminators".into(), spec.terminators.into());
@@ -120,41 +128,41 @@ fn phase(s: &Snapshot<'_>, new: &mut Object) {
     }
 }
 
-/// Initializing to Ready, when nobody has anything left to do.
-fn ready(s: &Snapshot<'_>, new: &mut Object) {
+/// Moves from `Initializing` to `Ready` once no initializers remain.
+fn finish_initialization(s: &LogicalClusterSnapshot<'_>, new: &mut Object) {
     if Phase::of(new) != Phase::Initializing {
         return;
     }
-    let left = initializers(new);
-    if left.is_empty() {
+    let remaining = initializers(new);
+    if remaining.is_empty() {
         set_phase(new, Phase::Ready);
         conditions::set(new, s.now, Condition::new_true(condition::WORKSPACE_INITIALIZED));
-    } else if s.waited_long {
-        let why = format!("Initializers still exist: [{}]", left.join(" "));
-        let waits = Condition::new_false(
+    } else if s.is_overdue {
+        let message = format!("Initializers still exist: [{}]", remaining.join(" "));
+        let waiting = Condition::new_false(
             condition::WORKSPACE_INITIALIZED,
             "InitializerExists",
             "Info",
-            why,
+            message,
         );
-        conditions::set(new, s.now, waits);
+        conditions::set(new, s.now, waiting);
     }
 }
 
-/// Labels, annotations, finalizer and URL that follow from the rest.
-fn metadata(s: &Snapshot<'_>, new: &mut Object) {
+/// Updates the labels, annotations, finalizer and URL that are derived from other fields.
+fn update_metadata(s: &LogicalClusterSnapshot<'_>, new: &mut Object) {
     let phase = Phase::of(new);
     new.set_label(names::PHASE_LABEL, phase.as_str());
-    let mut wanted: Vec<(String, String)> = Vec::new();
-    wanted.extend(initializers(new).iter().map(|i| fp_kcp::hash::initializer_label(i)));
-    wanted.extend(terminators(new).iter().map(|t| fp_kcp::hash::terminator_label(t)));
+    let mut desired: Vec<(String, String)> = Vec::new();
+    desired.extend(initializers(new).iter().map(|i| fp_kcp::hash::initializer_label(i)));
+    desired.extend(terminators(new).iter().map(|t| fp_kcp::hash::terminator_label(t)));
     let labels = new.map_mut(&["metadata", "labels"]);
     labels.retain(|key, _| {
-        let ours = key.starts_with(names::INITIALIZER_LABEL_PREFIX)
+        let is_managed = key.starts_with(names::INITIALIZER_LABEL_PREFIX)
             || key.starts_with(names::TERMINATOR_LABEL_PREFIX);
-        !ours || wanted.iter().any(|(k, _)| k == key)
+        !is_managed || desired.iter().any(|(k, _)| k == key)
     });
-    for (key, value) in wanted {
+    for (key, value) in desired {
         labels.insert(key, value.into());
     }
     if new.annotation(names::SHARD) != Some(s.shard_name) {
@@ -163,13 +171,13 @@ fn metadata(s: &Snapshot<'_>, new: &mut Object) {
     if phase == Phase::Ready && new.annotation(names::OWNER).is_some() {
         trim_owner(new);
     }
-    terminators_finalizer(new);
+    sync_terminators_finalizer(new);
     let url = format!("{}/clusters/{}", s.external_url, s.cluster);
     new.map_mut(&["status"]).insert("URL".into(), url.into());
 }
 
-/// The finalizer that keeps the object while terminators are left.
-fn terminators_finalizer(new: &mut Object) {
+/// Ensures that the terminators finalizer is present exactly while terminators remain.
+fn sync_terminators_finalizer(new: &mut Object) {
     if terminators(new).is_empty() {
         new.remove_finalizer(names::TERMINATORS_FINALIZER);
     } else {
@@ -177,13 +185,13 @@ fn terminators_finalizer(new: &mut Object) {
     }
 }
 
-/// The owner's right to everything in the workspace. It is granted until the workspace is ready:
-/// later, its absence means that somebody has revoked it. System clusters are nobody's workspace.
-fn admin(s: &Snapshot<'_>) -> Option<Action> {
+/// Grants the owner full access to the workspace. This only happens before the workspace is ready,
+/// because a missing binding after that has been revoked on purpose. System clusters have no owner.
+fn create_admin_binding(s: &LogicalClusterSnapshot<'_>) -> Option<Action> {
     if s.has_admin || s.cluster.is_system() || Phase::of(s.object) > Phase::Initializing {
         return None;
     }
-    let spec: LogicalClusterSpec = api::part(s.object, "spec");
+    let spec: LogicalClusterSpec = api::parse_field(s.object, "spec");
     let user = match spec.created_by {
         Some(user) => user.username,
         None => {
@@ -207,8 +215,8 @@ fn admin(s: &Snapshot<'_>) -> Option<Action> {
 /// The ClusterRoleBinding that makes the creator of a workspace its admin.
 pub const WORKSPACE_ADMIN: &str = "workspace-admin";
 
-/// What `root:universal` promises and is not there yet.
-fn universal(s: &Snapshot<'_>) -> Vec<Action> {
+/// Creates the default namespaces of `root:universal` that do not exist yet.
+fn create_default_namespaces(s: &LogicalClusterSnapshot<'_>) -> Vec<Action> {
     let missing = NAMESPACES.iter().filter(|n| !s.namespaces.iter().any(|have| have == *n));
     let namespace = |name: &&str| {
         let object = json!({
@@ -221,7 +229,7 @@ fn universal(s: &Snapshot<'_>) -> Vec<Action> {
     missing.map(namespace).collect()
 }
 
-/// Once Ready, the owner annotation keeps the user's name only.
+/// Reduces the owner annotation to the user name. Called once the object is `Ready`.
 pub fn trim_owner(object: &mut Object) {
     let Some(owner) = object.annotation(names::OWNER) else { return };
     match serde_json::from_str::<UserInfo>(owner) {

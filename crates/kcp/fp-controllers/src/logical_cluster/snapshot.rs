@@ -7,23 +7,23 @@ use fp_kcp::api::ExportRef;
 use fp_object::Object;
 use fp_object::meta::Meta;
 
-/// One export that a type of the closure binds by default. `export.path` is filled in.
-pub struct Wanted {
+/// An export that one of the workspace's types binds by default. `export.path` is always set.
+pub struct DesiredBinding {
     pub export: ExportRef,
     /// The APIExport, if it exists.
     pub object: Option<Arc<Object>>,
     pub maintain: bool,
 }
 
-/// What the closure of the workspace's type promises.
-pub struct Promised<'a> {
-    /// Why the type cannot be resolved, else its default bindings.
-    pub wanted: Result<Vec<Wanted>, String>,
+/// The desired and existing bindings of a workspace.
+pub struct DefaultBindings<'a> {
+    /// The default bindings, or the error from resolving the type.
+    pub desired: Result<Vec<DesiredBinding>, String>,
     /// The APIBindings of the cluster.
     pub bindings: &'a [Object],
 }
 
-impl Promised<'_> {
+impl DefaultBindings<'_> {
     pub(super) fn binding_of(&self, export: &ExportRef) -> Option<&Object> {
         self.bindings.iter().find(|b| {
             b.text(&["spec", "reference", "export", "path"]) == Some(&export.path)
@@ -32,19 +32,19 @@ impl Promised<'_> {
     }
 }
 
-/// Everything a pass looks at.
-pub struct Snapshot<'a> {
+/// The inputs of a reconcile.
+pub struct LogicalClusterSnapshot<'a> {
     pub cluster: ClusterName,
     pub object: &'a Object,
     pub shard_name: &'a str,
     pub external_url: &'a str,
-    /// Names of the namespaces there are.
+    /// The names of the existing namespaces.
     pub namespaces: &'a [String],
-    /// The ClusterRoleBinding `workspace-admin` exists.
+    /// Whether the ClusterRoleBinding `workspace-admin` exists.
     pub has_admin: bool,
-    /// What the type's default bindings need; `None` without a type.
-    pub promised: Option<Promised<'a>>,
+    /// The type's default bindings, or `None` if the cluster has no type.
+    pub default_bindings: Option<DefaultBindings<'a>>,
     pub now: &'a str,
-    /// Older than this, waiting is worth telling.
-    pub waited_long: bool,
+    /// Whether the cluster is old enough that pending work should be reported in conditions.
+    pub is_overdue: bool,
 }

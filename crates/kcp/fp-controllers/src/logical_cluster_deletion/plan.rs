@@ -1,4 +1,4 @@
-//! What a LogicalCluster that is being emptied says of itself.
+//! Decides when to delete a LogicalCluster's content, and reports progress in its status.
 
 use fp_base::ClusterName;
 use fp_kcp::api::{self, LogicalClusterStatus};
@@ -7,27 +7,32 @@ use fp_kcp::names::{self, condition};
 use fp_object::Object;
 use fp_object::meta::Meta;
 
-use crate::content::Remaining;
-use crate::world::{Target, cluster_scoped, gvr};
+use crate::content::RemainingContent;
+use crate::context::{CollectionRef, cluster_scoped, gvr};
 
-pub fn target(cluster: &ClusterName) -> Target {
+pub fn target(cluster: &ClusterName) -> CollectionRef {
     cluster_scoped(cluster, gvr::logical_clusters())
 }
 
-/// The object is being deleted and still waits for its content. Terminators come first: they may
-/// need the content and their rights.
-pub fn is_due(object: &Object) -> bool {
-    let status: LogicalClusterStatus = api::part(object, "status");
+/// Returns whether the cluster's content should be deleted now. Terminators must finish first,
+/// because they may need the content and their permissions.
+pub fn should_delete_content(object: &Object) -> bool {
+    let status: LogicalClusterStatus = api::parse_field(object, "status");
     object.is_deleting()
         && status.terminators.is_empty()
         && object.finalizers().contains(&names::LOGICAL_CLUSTER_DELETION_FINALIZER)
 }
 
-/// The object with the condition for what is left, if it says anything new.
-pub fn tell(object: &Object, left: &Remaining, now: &str) -> Option<Object> {
+/// Returns the object with a condition describing the remaining content, or `None` if nothing
+/// changed.
+pub fn with_remaining_condition(
+    object: &Object,
+    remaining: &RemainingContent,
+    now: &str,
+) -> Option<Object> {
     let mut new = object.clone();
     let kind = condition::WORKSPACE_CONTENT_DELETED;
-    let bad = Condition::new_false(kind, "SomeResourcesRemain", "Info", left.message());
-    conditions::set(&mut new, now, bad);
+    let failed = Condition::new_false(kind, "SomeResourcesRemain", "Info", remaining.message());
+    conditions::set(&mut new, now, failed);
     (new != *object).then_some(new)
 }

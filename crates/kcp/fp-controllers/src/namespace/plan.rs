@@ -1,37 +1,41 @@
-//! What a namespace that is being emptied says of itself.
+//! Computes the conditions and finalizers of a terminating namespace.
 
 use fp_base::ClusterName;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use crate::content::Remaining;
-use crate::world::{Target, cluster_scoped, gvr};
+use crate::content::RemainingContent;
+use crate::context::{CollectionRef, cluster_scoped, gvr};
 
 const FINALIZER: &str = "kubernetes";
 
-pub fn target(cluster: &ClusterName) -> Target {
+pub fn target(cluster: &ClusterName) -> CollectionRef {
     cluster_scoped(cluster, gvr::namespaces())
 }
 
-/// The namespace with conditions for what is left, if they say anything new. An empty namespace
-/// needs none: it is gone at once.
-pub fn conditions(namespace: &Object, left: &Remaining, now: &str) -> Option<Object> {
-    if left.is_empty() {
+/// Returns the namespace with conditions describing the remaining content, or `None` if nothing
+/// changed. An empty namespace needs no conditions, because it is removed immediately.
+pub fn with_remaining_conditions(
+    namespace: &Object,
+    remaining: &RemainingContent,
+    now: &str,
+) -> Option<Object> {
+    if remaining.is_empty() {
         return None;
     }
     let mut new = namespace.clone();
     let mut changed = false;
-    let facts = [
-        ("NamespaceContentRemaining", "SomeResourcesRemain", left.resources_message()),
+    let candidates = [
+        ("NamespaceContentRemaining", "SomeResourcesRemain", remaining.resources_message()),
         (
             "NamespaceFinalizersRemaining",
             "SomeFinalizersRemain",
-            left.finalizers_message("namespace"),
+            remaining.finalizers_message("namespace"),
         ),
-        ("NamespaceDeletionContentFailure", "ContentDeletionFailed", left.refusal_message()),
+        ("NamespaceDeletionContentFailure", "ContentDeletionFailed", remaining.error_message()),
     ];
-    for (kind, reason, message) in facts.into_iter().filter_map(|(k, r, m)| Some((k, r, m?))) {
+    for (kind, reason, message) in candidates.into_iter().filter_map(|(k, r, m)| Some((k, r, m?))) {
         let status = new.map_mut(&["status"]);
         let list = status.entry("conditions").or_insert_with(|| Value::Array(Vec::new()));
         let Some(list) = list.as_array_mut() else { continue };
@@ -47,13 +51,13 @@ pub fn conditions(namespace: &Object, left: &Remaining, now: &str) -> Option<Obj
     changed.then_some(new)
 }
 
-/// Whether a namespace has finalizers other than ours.
-pub fn is_held(namespace: &Object) -> bool {
-    let own = namespace.at(&["spec", "finalizers"]).and_then(Value::as_array);
-    !namespace.finalizers().is_empty() || own.into_iter().flatten().any(|f| f != FINALIZER)
+pub fn has_other_finalizers(namespace: &Object) -> bool {
+    let spec_finalizers = namespace.at(&["spec", "finalizers"]).and_then(Value::as_array);
+    !namespace.finalizers().is_empty()
+        || spec_finalizers.into_iter().flatten().any(|f| f != FINALIZER)
 }
 
-/// The namespace without the finalizer that stands for its content.
+/// Returns a copy of the namespace without the `kubernetes` finalizer.
 pub fn without_finalizer(namespace: &Object) -> Object {
     let mut new = namespace.clone();
     let spec = new.map_mut(&["spec"]);

@@ -1,4 +1,4 @@
-//! What a namespace must hold.
+//! Plans the default objects of a namespace.
 
 use fp_base::ClusterName;
 use fp_object::meta::Meta;
@@ -6,7 +6,7 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use crate::action::{self, Action, Plan};
-use crate::world::{Target, gvr};
+use crate::context::{CollectionRef, gvr};
 
 pub const SERVICE_ACCOUNT: &str = "default";
 pub const ROOT_CA: &str = "kube-root-ca.crt";
@@ -18,7 +18,7 @@ const DESCRIPTION: (&str, &str) = (
      clusters.",
 );
 
-pub struct Snapshot<'a> {
+pub struct NamespaceSnapshot<'a> {
     pub cluster: &'a ClusterName,
     pub namespace: &'a str,
     pub deleting: bool,
@@ -27,44 +27,44 @@ pub struct Snapshot<'a> {
     pub ca_pem: &'a str,
 }
 
-pub fn plan(s: &Snapshot<'_>) -> Plan {
+pub fn plan(s: &NamespaceSnapshot<'_>) -> Plan {
     if s.deleting {
         return Plan::none();
     }
-    let at = |resource: &str| Target {
+    let target = |resource: &str| CollectionRef {
         cluster: s.cluster.clone(),
         gvr: gvr::core(resource),
         namespace: s.namespace.to_owned(),
     };
     let mut writes = Vec::new();
     if !s.has_service_account {
-        writes.push(make(at("serviceaccounts"), "ServiceAccount", SERVICE_ACCOUNT, None));
+        writes.push(create(target("serviceaccounts"), "ServiceAccount", SERVICE_ACCOUNT, None));
     }
     let data = json!({"ca.crt": s.ca_pem});
     match &s.root_ca {
-        None => writes.push(make(at("configmaps"), "ConfigMap", ROOT_CA, Some(data))),
+        None => writes.push(create(target("configmaps"), "ConfigMap", ROOT_CA, Some(data))),
         Some(old) if old.get("data") != Some(&data) => {
             let mut new = old.clone();
             new.insert("data".into(), data);
             new.set_annotation(DESCRIPTION.0, DESCRIPTION.1);
-            writes.extend(action::update(at("configmaps"), old, new));
+            writes.extend(action::update(target("configmaps"), old, new));
         }
         Some(_) => {}
     }
     Plan::none().then(writes)
 }
 
-fn make(at: Target, kind: &str, name: &str, data: Option<Value>) -> Action {
+fn create(target: CollectionRef, kind: &str, name: &str, data: Option<Value>) -> Action {
     let mut object = Object::new();
     object.insert("apiVersion".into(), "v1".into());
     object.insert("kind".into(), kind.into());
     object.set_meta("name", name);
-    object.set_meta("namespace", at.namespace.as_str());
+    object.set_meta("namespace", target.namespace.as_str());
     if let Some(data) = data {
         object.insert("data".into(), data);
         object.set_annotation(DESCRIPTION.0, DESCRIPTION.1);
     }
-    Action::Create { at, object }
+    Action::Create { target, object }
 }
 
 #[cfg(test)]
@@ -78,7 +78,7 @@ mod tests {
             object.as_object().cloned().unwrap_or_default()
         });
         let cluster = ClusterName::root();
-        let snapshot = Snapshot {
+        let snapshot = NamespaceSnapshot {
             cluster: &cluster,
             namespace: "ns",
             deleting,
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn cases() {
+    fn creates_and_updates_default_objects() {
         check(
             false,
             false,

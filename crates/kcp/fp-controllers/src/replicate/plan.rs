@@ -1,45 +1,47 @@
-//! Which groups need an object on other shards.
+//! Determines which API groups need an object to be replicated to other shards.
 
 use fp_kcp::names::{self, group};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 
-fn has(rule: &Value, key: &str, any: &[&str]) -> bool {
+fn contains_any(rule: &Value, key: &str, any: &[&str]) -> bool {
     let list = rule.get(key).and_then(Value::as_array);
     list.into_iter().flatten().filter_map(Value::as_str).any(|x| any.contains(&x))
 }
 
-fn some_rule(role: &Object, fits: impl Fn(&Value) -> bool) -> bool {
-    role.get("rules").and_then(Value::as_array).into_iter().flatten().any(fits)
+fn any_rule(role: &Object, predicate: impl Fn(&Value) -> bool) -> bool {
+    role.get("rules").and_then(Value::as_array).into_iter().flatten().any(predicate)
 }
 
-/// Grants binding an export, or seeing an export's content.
-fn binds(role: &Object) -> bool {
-    some_rule(role, |r| {
-        has(r, "apiGroups", &[group::APIS, "*"])
-            && ((has(r, "resources", &["apiexports", "*"]) && has(r, "verbs", &["bind", "*"]))
-                || has(r, "resources", &["apiexports/content", "*"]))
+/// Returns whether a role allows binding an export or accessing its content.
+fn allows_bind(role: &Object) -> bool {
+    any_rule(role, |r| {
+        contains_any(r, "apiGroups", &[group::APIS, "*"])
+            && ((contains_any(r, "resources", &["apiexports", "*"])
+                && contains_any(r, "verbs", &["bind", "*"]))
+                || contains_any(r, "resources", &["apiexports/content", "*"]))
     })
 }
 
-/// Grants using a workspace type.
-fn uses(role: &Object) -> bool {
-    some_rule(role, |r| {
-        has(r, "apiGroups", &[group::TENANCY, "*"])
-            && has(r, "resources", &["workspacetypes", "*"])
-            && has(r, "verbs", &["use", "initialize", "terminate", "*"])
+/// Returns whether a role allows using a workspace type.
+fn allows_use(role: &Object) -> bool {
+    any_rule(role, |r| {
+        contains_any(r, "apiGroups", &[group::TENANCY, "*"])
+            && contains_any(r, "resources", &["workspacetypes", "*"])
+            && contains_any(r, "verbs", &["use", "initialize", "terminate", "*"])
     })
 }
 
-/// Grants entering a workspace.
-fn accesses(role: &Object) -> bool {
-    some_rule(role, |r| {
-        has(r, "nonResourceURLs", &["/", "*", "/*"]) && has(r, "verbs", &["access", "*"])
+/// Returns whether a role allows access to a workspace.
+fn allows_access(role: &Object) -> bool {
+    any_rule(role, |r| {
+        contains_any(r, "nonResourceURLs", &["/", "*", "/*"])
+            && contains_any(r, "verbs", &["access", "*"])
     })
 }
 
-/// Names a subject of a maximal permission policy.
-pub fn is_policy(binding: &Object) -> bool {
+/// Returns whether a binding has a subject of a maximal permission policy.
+pub fn is_policy_binding(binding: &Object) -> bool {
     let subjects = binding.get("subjects").and_then(Value::as_array);
     subjects.into_iter().flatten().any(|s| {
         let text = |key: &str| s.get(key).and_then(Value::as_str).unwrap_or("");
@@ -49,49 +51,53 @@ pub fn is_policy(binding: &Object) -> bool {
     })
 }
 
-/// What a role grants, as far as other shards care.
+/// The permissions of a role that are relevant to other shards.
 #[derive(Clone, Copy, Default)]
 pub struct Grants {
-    binds: bool,
-    uses: bool,
-    accesses: bool,
+    allows_bind: bool,
+    allows_use: bool,
+    allows_access: bool,
 }
 
 impl Grants {
     pub fn of(role: &Object) -> Self {
-        Self { binds: binds(role), uses: uses(role), accesses: accesses(role) }
+        Self {
+            allows_bind: allows_bind(role),
+            allows_use: allows_use(role),
+            allows_access: allows_access(role),
+        }
     }
 
     fn groups(self, cluster_groups: &[String]) -> Vec<&'static str> {
         let mut out = Vec::new();
-        if self.binds {
+        if self.allows_bind {
             out.push(group::APIS);
         }
-        if self.accesses && !cluster_groups.is_empty() {
+        if self.allows_access && !cluster_groups.is_empty() {
             out.push(group::CORE);
         }
-        if self.uses {
+        if self.allows_use {
             out.push(group::TENANCY);
         }
         out
     }
 }
 
-/// `is_policy`: whether a binding to the role is one; `cluster_groups`: what its cluster is
-/// replicated for.
+/// Returns the groups that need a role. `has_policy_binding` checks whether a maximal permission
+/// policy uses the role. `cluster_groups` lists the groups for which its cluster is replicated.
 pub fn role_groups(
     role: Grants,
-    is_policy: impl FnOnce() -> bool,
+    has_policy_binding: impl FnOnce() -> bool,
     cluster_groups: &[String],
 ) -> Vec<&'static str> {
     let mut out = role.groups(cluster_groups);
-    if !role.binds && is_policy() {
+    if !role.allows_bind && has_policy_binding() {
         out.insert(0, group::APIS);
     }
     out
 }
 
-/// `role` is the ClusterRole that the binding names.
+/// Returns the groups that need a binding. `role` holds the grants of the referenced ClusterRole.
 pub fn binding_groups(
     binding: &Object,
     role: Option<Grants>,
@@ -99,15 +105,15 @@ pub fn binding_groups(
 ) -> Vec<&'static str> {
     let by_role = binding.text(&["roleRef", "kind"]) == Some("ClusterRole");
     let role = role.filter(|_| by_role).unwrap_or_default();
-    role_groups(role, || is_policy(binding), cluster_groups)
+    role_groups(role, || is_policy_binding(binding), cluster_groups)
 }
 
-/// Writes the annotation: these groups of ours, and any other that stands there.
+/// Sets the annotation to `groups`, preserving any groups that these controllers do not manage.
 pub fn annotate(object: &mut Object, groups: &[&str]) {
-    const OURS: [&str; 3] = [group::APIS, group::CORE, group::TENANCY];
+    const MANAGED_GROUPS: [&str; 3] = [group::APIS, group::CORE, group::TENANCY];
     let old = object.annotation(names::REPLICATE).unwrap_or("").to_owned();
     let mut all: Vec<&str> =
-        old.split(',').filter(|g| !g.is_empty() && !OURS.contains(g)).collect();
+        old.split(',').filter(|g| !g.is_empty() && !MANAGED_GROUPS.contains(g)).collect();
     all.extend(groups);
     all.sort_unstable();
     let new = all.join(",");
@@ -150,12 +156,12 @@ mod tests {
         let plain =
             object(json!({"rules": [{"apiGroups": ["a"], "resources": ["b"], "verbs": ["get"]}]}));
         let plain = Grants::of(&plain);
-        assert_eq!(role_groups(plain, || is_policy(&policy), &[]), ["apis.kcp.io"]);
+        assert_eq!(role_groups(plain, || is_policy_binding(&policy), &[]), ["apis.kcp.io"]);
         assert!(role_groups(plain, || false, &replicated).is_empty());
     }
 
     #[test]
-    fn the_annotation_keeps_others() {
+    fn annotate_preserves_unmanaged_groups() {
         let mut o =
             object(json!({"metadata": {"annotations": {names::REPLICATE: "core.kcp.io,x.io"}}}));
         annotate(&mut o, &["apis.kcp.io"]);

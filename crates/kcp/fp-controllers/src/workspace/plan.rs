@@ -1,7 +1,8 @@
-//! What a Workspace needs next: a shard and a cluster, its LogicalCluster, its phase, its end.
+//! Plans the writes for a Workspace: assigns a shard and cluster, creates the LogicalCluster,
+//! updates the phase and handles deletion.
 //!
-//! Rules: kcp `pkg/reconciler/tenancy/workspace`. kcp makes one write a
-//! pass; here a pass makes every write that is due, in the same order.
+//! Follows kcp's `pkg/reconciler/tenancy/workspace`. kcp performs one write per reconcile. Here, a
+//! reconcile performs all pending writes, in the same order.
 
 use std::time::Duration;
 
@@ -15,18 +16,18 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::repair;
-use super::snapshot::{ShardView, Snapshot, TypeView, canonical_path};
+use super::snapshot::{ShardView, TypeView, WorkspaceSnapshot, canonical_path};
 use crate::action::{self, Action, Plan};
-use crate::logical_cluster::plan::{begin, trim_owner};
-use crate::world::{Target, cluster_scoped, gvr};
+use crate::context::{CollectionRef, cluster_scoped, gvr};
+use crate::logical_cluster::plan::{trim_owner, with_initial_state};
 
-/// A LogicalCluster that is missing for longer makes its Workspace unavailable.
+/// A Workspace older than this is reported as disappeared if its LogicalCluster is missing.
 const DISAPPEARED_AFTER_SECS: i64 = 60;
 
-/// Whether a LogicalCluster belongs to the Workspace in `parent`. No other Workspace may change or
-/// delete it.
+/// Returns whether a LogicalCluster belongs to the Workspace in `parent`. No other Workspace may
+/// change or delete it.
 pub fn owns(parent: &ClusterName, workspace: &Object, child: &Object) -> bool {
-    let spec: LogicalClusterSpec = api::part(child, "spec");
+    let spec: LogicalClusterSpec = api::parse_field(child, "spec");
     spec.owner.is_some_and(|owner| {
         owner.resource == "workspaces"
             && owner.cluster == parent.as_str()
@@ -35,32 +36,32 @@ pub fn owns(parent: &ClusterName, workspace: &Object, child: &Object) -> bool {
     })
 }
 
-pub fn plan(s: &Snapshot<'_>) -> Plan {
-    let spec: WorkspaceSpec = api::part(s.workspace, "spec");
+pub fn plan(s: &WorkspaceSnapshot<'_>) -> Plan {
+    let spec: WorkspaceSpec = api::parse_field(s.workspace, "spec");
     if spec.mount.is_some() && !s.workspace.is_deleting() {
         return Plan::none();
     }
     let mut new = s.workspace.clone();
     let (mut plan, mut child) = (Plan::none(), None);
     if s.workspace.is_deleting() {
-        plan = end(s, &mut new, plan);
+        plan = finalize(s, &mut new, plan);
     } else {
         child = schedule(s, &spec, &mut new);
     }
     if child.is_none() {
-        plan = advance(s, &mut new, plan);
+        plan = advance_phase(s, &mut new, plan);
     }
-    metadata(s, &mut new);
-    let at = cluster_scoped(&s.cluster, gvr::workspaces());
-    let update = action::update(at, s.workspace, new);
-    // The cluster's name is written down before anything has it.
+    update_metadata(s, &mut new);
+    let target = cluster_scoped(&s.cluster, gvr::workspaces());
+    let update = action::update(target, s.workspace, new);
+    // Record the cluster name in the Workspace before creating the cluster.
     plan.then(update.into_iter().collect())
         .then(child.into_iter().collect())
         .then(repair::repair(s).into_iter().collect())
 }
 
-/// The label and annotations that follow from other fields.
-fn metadata(s: &Snapshot<'_>, new: &mut Object) {
+/// Updates the label and annotations that are derived from other fields.
+fn update_metadata(s: &WorkspaceSnapshot<'_>, new: &mut Object) {
     let phase = Phase::of(new);
     new.set_label(names::PHASE_LABEL, phase.as_str());
     new.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
@@ -72,40 +73,45 @@ fn metadata(s: &Snapshot<'_>, new: &mut Object) {
     }
 }
 
-fn unschedulable(s: &Snapshot<'_>, new: &mut Object, why: String) {
+fn set_unschedulable(s: &WorkspaceSnapshot<'_>, new: &mut Object, message: String) {
     let condition =
-        Condition::new_false(condition::WORKSPACE_SCHEDULED, "Unschedulable", "Error", why);
+        Condition::new_false(condition::WORKSPACE_SCHEDULED, "Unschedulable", "Error", message);
     conditions::set(new, s.now, condition);
 }
 
-/// Chooses a shard and a cluster; answers the LogicalCluster to make, when that is missing.
-fn schedule(s: &Snapshot<'_>, spec: &WorkspaceSpec, new: &mut Object) -> Option<Action> {
-    // The parent's LogicalCluster comes by its own event.
+/// Chooses a shard and a cluster. Returns the action that creates the LogicalCluster, if it is
+/// missing.
+fn schedule(s: &WorkspaceSnapshot<'_>, spec: &WorkspaceSpec, new: &mut Object) -> Option<Action> {
+    // Wait for the parent's LogicalCluster, which arrives in a separate event.
     s.parent_path?;
     let chosen = match (s.workspace.annotation(names::SHARD), s.shard) {
         (Some(_), Some(shard)) => shard,
         (Some(name), None) => {
-            unschedulable(s, new, format!("chosen shard {name:?} does not exist anymore"));
+            set_unschedulable(s, new, format!("chosen shard {name:?} does not exist anymore"));
             return None;
         }
         (None, _) if s.candidates.is_empty() => {
-            unschedulable(s, new, "No available shards to schedule the workspace".into());
+            set_unschedulable(s, new, "No available shards to schedule the workspace".into());
             return None;
         }
-        (None, _) => &s.candidates[s.dice % s.candidates.len()],
+        (None, _) => &s.candidates[s.shard_choice % s.candidates.len()],
     };
     if s.is_taken && !spec.cluster.is_empty() {
-        unschedulable(s, new, format!("the cluster {} belongs to another workspace", spec.cluster));
+        set_unschedulable(
+            s,
+            new,
+            format!("the cluster {} belongs to another workspace", spec.cluster),
+        );
         return None;
     }
     let url = format!("{}/clusters/{}", chosen.external_url, canonical_path(s));
     if spec.url.is_empty() || spec.cluster.is_empty() {
-        match place(s, chosen, new) {
-            Place::Ready(cluster) => {
+        match assign_cluster(s, chosen, new) {
+            Placement::Ready(cluster) => {
                 new.map_mut(&["spec"]).insert("cluster".into(), cluster.as_str().into());
             }
-            Place::Wait => return None,
-            Place::Create(action) => return Some(action),
+            Placement::Wait => return None,
+            Placement::Create(action) => return Some(action),
         }
     }
     new.map_mut(&["spec"]).insert("URL".into(), url.into());
@@ -116,41 +122,41 @@ fn schedule(s: &Snapshot<'_>, spec: &WorkspaceSpec, new: &mut Object) -> Option<
     None
 }
 
-/// Where a Workspace without a cluster stands.
-enum Place {
-    /// The LogicalCluster is there and may be entered.
+/// The progress of assigning a cluster to a Workspace.
+enum Placement {
+    /// The LogicalCluster exists and is accessible.
     Ready(ClusterName),
-    /// Something was written down, or another controller is due.
+    /// The type cannot be resolved, or the LogicalCluster is still being scheduled.
     Wait,
     Create(Action),
 }
 
 /// Finds or creates the LogicalCluster. `spec.cluster` is set only after it has left its first
 /// phase, because clients use the cluster as soon as they see its name.
-fn place(s: &Snapshot<'_>, chosen: &ShardView, new: &mut Object) -> Place {
+fn assign_cluster(s: &WorkspaceSnapshot<'_>, chosen: &ShardView, new: &mut Object) -> Placement {
     let cluster = reserve(s, chosen, new);
-    let kind = match &s.kind {
-        Ok(kind) => kind,
-        Err(why) => {
-            unschedulable(s, new, format!("workspace type cannot be resolved: {why}"));
-            return Place::Wait;
+    let workspace_type = match &s.workspace_type {
+        Ok(workspace_type) => workspace_type,
+        Err(message) => {
+            set_unschedulable(s, new, format!("workspace type cannot be resolved: {message}"));
+            return Placement::Wait;
         }
     };
     let Some(child) = s.child else {
-        let object = logical_cluster(s, &chosen.name, kind);
-        let at = cluster_scoped(&cluster, gvr::logical_clusters());
-        let object = begin(object, &cluster, &chosen.name, &chosen.external_url);
-        return Place::Create(Action::Create { at, object });
+        let object = new_logical_cluster(s, &chosen.name, workspace_type);
+        let target = cluster_scoped(&cluster, gvr::logical_clusters());
+        let object = with_initial_state(object, &cluster, &chosen.name, &chosen.external_url);
+        return Placement::Create(Action::Create { target, object });
     };
     if Phase::of(child) == Phase::Scheduling {
-        return Place::Wait;
+        return Placement::Wait;
     }
-    Place::Ready(cluster)
+    Placement::Ready(cluster)
 }
 
-/// The first half of the two-phase commit: shard, cluster name and finalizer are written before
-/// anything is made elsewhere. Returns the cluster's name.
-fn reserve(s: &Snapshot<'_>, chosen: &ShardView, new: &mut Object) -> ClusterName {
+/// Records the shard, cluster name and finalizer, and returns the cluster name. This is the first
+/// phase of a two-phase commit, and is written before anything is created elsewhere.
+fn reserve(s: &WorkspaceSnapshot<'_>, chosen: &ShardView, new: &mut Object) -> ClusterName {
     if s.workspace.annotation(names::SHARD).is_none() {
         new.set_annotation(names::SHARD, &chosen.name);
         new.map_mut(&["metadata", "labels"]).remove(names::REGION_LABEL);
@@ -159,20 +165,25 @@ fn reserve(s: &Snapshot<'_>, chosen: &ShardView, new: &mut Object) -> ClusterNam
         }
     }
     new.add_finalizer(names::WORKSPACE_FINALIZER);
-    // After a crash, a reserved name is used again. Older versions let users write the annotation,
-    // so without a cluster of this Workspace only a name that a server can have chosen counts.
-    let is_ours = |name: &ClusterName| {
+    // Reuse a reserved name after a crash. Older versions let users write the annotation, so unless
+    // this Workspace already owns the cluster, only accept a name that a server could have
+    // generated.
+    let is_reusable = |name: &ClusterName| {
         s.child.is_some() || (!s.is_taken && hash::is_random_cluster_name(name))
     };
-    if let Some(name) = api::assigned_cluster(s.workspace).filter(is_ours) {
+    if let Some(name) = api::assigned_cluster(s.workspace).filter(is_reusable) {
         return name;
     }
     new.set_annotation(names::WORKSPACE_CLUSTER, s.fresh_name.as_str());
     s.fresh_name.clone()
 }
 
-fn logical_cluster(s: &Snapshot<'_>, shard: &str, kind: &TypeView) -> Object {
-    let spec: WorkspaceSpec = api::part(s.workspace, "spec");
+fn new_logical_cluster(
+    s: &WorkspaceSnapshot<'_>,
+    shard: &str,
+    workspace_type: &TypeView,
+) -> Object {
+    let spec: WorkspaceSpec = api::parse_field(s.workspace, "spec");
     let mut object = json!({
         "apiVersion": "core.kcp.io/v1alpha1",
         "kind": "LogicalCluster",
@@ -185,24 +196,27 @@ fn logical_cluster(s: &Snapshot<'_>, shard: &str, kind: &TypeView) -> Object {
             "uid": s.workspace.uid(),
         }},
     });
-    let object = object.as_object_mut().expect("made an object just above");
+    let object = object.as_object_mut().expect("built from an object literal");
     object.set_annotation(names::LOGICAL_CLUSTER_TYPE, &spec.kind.unwrap_or_default().to_string());
-    if kind.cluster != ClusterName::root() {
-        object.set_annotation(names::TYPE_CLUSTER, kind.cluster.as_str());
+    if workspace_type.cluster != ClusterName::root() {
+        object.set_annotation(names::TYPE_CLUSTER, workspace_type.cluster.as_str());
     }
     object.set_annotation(names::SHARD, shard);
     object.set_annotation(names::PATH, &canonical_path(s));
     if let Some(owner) = s.workspace.annotation(names::OWNER) {
         object.set_annotation(names::OWNER, owner);
         if let Ok(user) = serde_json::from_str::<UserInfo>(owner) {
-            let user = serde_json::to_value(user).expect("a user is plain data");
+            let user = serde_json::to_value(user).expect("user info is serializable");
             object.map_mut(&["spec"]).insert("createdBy".into(), user);
         }
     }
     if let Some(groups) = s.workspace.annotation(names::REQUIRED_GROUPS) {
         object.set_annotation(names::REQUIRED_GROUPS, groups);
     }
-    for (key, list) in [("initializers", &kind.initializers), ("terminators", &kind.terminators)] {
+    for (key, list) in [
+        ("initializers", &workspace_type.initializers),
+        ("terminators", &workspace_type.terminators),
+    ] {
         if !list.is_empty() {
             object.map_mut(&["spec"]).insert(key.into(), list.clone().into());
         }
@@ -210,8 +224,8 @@ fn logical_cluster(s: &Snapshot<'_>, shard: &str, kind: &TypeView) -> Object {
     std::mem::take(object)
 }
 
-/// Copies what the LogicalCluster says into the phase and conditions.
-fn advance(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
+/// Updates the phase and conditions from the LogicalCluster's status.
+fn advance_phase(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     let phase = Phase::of(new);
     match phase {
         Phase::Initializing if !s.workspace.is_deleting() => return initialize(s, new, plan),
@@ -226,13 +240,13 @@ fn advance(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
         }
         _ => {}
     }
-    availability(new);
+    update_availability(new);
     plan
 }
 
 fn copy_list(from: Option<&Object>, key: &str, to: &mut Object) -> Vec<String> {
     let list = from.and_then(|o| o.at(&["status", key])).cloned().unwrap_or_default();
-    let texts = list
+    let items = list
         .as_array()
         .into_iter()
         .flatten()
@@ -244,41 +258,41 @@ fn copy_list(from: Option<&Object>, key: &str, to: &mut Object) -> Vec<String> {
     } else {
         to.remove_at(&["status", key]);
     }
-    texts
+    items
 }
 
-fn initialize(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
+fn initialize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     let Some(child) = s.child else {
-        let age = s.now_secs - s.since_secs;
+        let age = s.now_secs - s.created_secs;
         if s.shard.is_some() && age < DISAPPEARED_AFTER_SECS {
             return plan.after(Duration::from_secs(1));
         }
-        let spec: WorkspaceSpec = api::part(new, "spec");
-        let why = format!("LogicalCluster {} not found", spec.cluster);
+        let spec: WorkspaceSpec = api::parse_field(new, "spec");
+        let message = format!("LogicalCluster {} not found", spec.cluster);
         let gone = Condition::new_false(
             condition::WORKSPACE_INITIALIZED,
             "WorkspaceDisappeared",
             "Error",
-            why,
+            message,
         );
         conditions::set(new, s.now, gone);
-        availability(new);
+        update_availability(new);
         return plan;
     };
     copy_list(Some(child), "terminators", new);
-    let waits = |why: String| {
-        Condition::new_false(condition::WORKSPACE_INITIALIZED, "InitializerExists", "Info", why)
+    let waiting = |message: String| {
+        Condition::new_false(condition::WORKSPACE_INITIALIZED, "InitializerExists", "Info", message)
     };
     if Phase::of(child) == Phase::Scheduling {
-        conditions::set(new, s.now, waits("LogicalCluster is not initializing yet".into()));
+        conditions::set(new, s.now, waiting("LogicalCluster is not initializing yet".into()));
         return plan;
     }
-    let left = copy_list(Some(child), "initializers", new);
-    if !left.is_empty() {
+    let remaining = copy_list(Some(child), "initializers", new);
+    if !remaining.is_empty() {
         conditions::set(
             new,
             s.now,
-            waits(format!("Initializers still exist: [{}]", left.join(" "))),
+            waiting(format!("Initializers still exist: [{}]", remaining.join(" "))),
         );
         return plan;
     }
@@ -287,13 +301,13 @@ fn initialize(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     plan
 }
 
-fn terminate(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
+fn terminate(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     let Some(child) = s.child else {
         conditions::set(new, s.now, Condition::new_true(condition::WORKSPACE_CONTENT_DELETED));
         return plan;
     };
-    let left = copy_list(Some(child), "terminators", new);
-    let phase = if left.is_empty() { Phase::Deleting } else { Phase::Terminating };
+    let remaining = copy_list(Some(child), "terminators", new);
+    let phase = if remaining.is_empty() { Phase::Deleting } else { Phase::Terminating };
     new.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
     if let Some(condition) = conditions::get(child, condition::WORKSPACE_CONTENT_DELETED) {
         conditions::set(new, s.now, condition);
@@ -301,12 +315,13 @@ fn terminate(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     plan
 }
 
-/// Ready and Unavailable follow the conditions whose type begins with `Workspace`.
-fn availability(object: &mut Object) {
-    let bad = conditions::list(object)
+/// Switches between `Ready` and `Unavailable` based on the conditions whose type starts with
+/// `Workspace`.
+fn update_availability(object: &mut Object) {
+    let failed = conditions::list(object)
         .iter()
         .any(|c| c.status == "False" && c.kind.starts_with("Workspace"));
-    let phase = match (Phase::of(object), bad) {
+    let phase = match (Phase::of(object), failed) {
         (Phase::Ready, true) => Phase::Unavailable,
         (Phase::Unavailable, false) => Phase::Ready,
         _ => return,
@@ -314,17 +329,17 @@ fn availability(object: &mut Object) {
     object.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
 }
 
-/// Deletes the LogicalCluster, and lets go of the Workspace when that is gone.
-fn end(s: &Snapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
+/// Deletes the LogicalCluster, and removes the Workspace's finalizer once it is gone.
+fn finalize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     let finalizers = s.workspace.finalizers();
     if finalizers.len() > 1 || !finalizers.contains(&names::WORKSPACE_FINALIZER) {
         return plan;
     }
     match (s.child, api::assigned_cluster(s.workspace)) {
         (Some(child), Some(cluster)) if !child.is_deleting() => {
-            let at: Target = cluster_scoped(&cluster, gvr::logical_clusters());
+            let target: CollectionRef = cluster_scoped(&cluster, gvr::logical_clusters());
             let (name, uid) = (names::LOGICAL_CLUSTER.to_owned(), child.uid().to_owned());
-            plan.then(vec![Action::Delete { at, name, uid }])
+            plan.then(vec![Action::Delete { target, name, uid }])
         }
         (Some(_), _) => plan,
         (None, _) => {

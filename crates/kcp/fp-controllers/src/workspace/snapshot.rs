@@ -4,7 +4,7 @@ use fp_base::ClusterName;
 use fp_object::Object;
 use fp_object::meta::Meta;
 
-/// A Shard that may be chosen.
+/// The fields of a Shard that scheduling needs.
 #[derive(Clone, Debug)]
 pub struct ShardView {
     pub name: String,
@@ -12,42 +12,42 @@ pub struct ShardView {
     pub labels: Vec<(String, String)>,
 }
 
-/// What the type of a Workspace asks for.
+/// The resolved type of a Workspace.
 #[derive(Clone, Debug)]
 pub struct TypeView {
-    /// Where the type is.
+    /// The cluster that contains the WorkspaceType.
     pub cluster: ClusterName,
     pub initializers: Vec<String>,
     pub terminators: Vec<String>,
 }
 
-/// Everything a pass looks at.
-pub struct Snapshot<'a> {
+/// The inputs of a reconcile.
+pub struct WorkspaceSnapshot<'a> {
     pub workspace: &'a Object,
     pub cluster: ClusterName,
-    /// The path of the workspace that holds the Workspace, if its LogicalCluster exists.
+    /// The path of the parent workspace, if its LogicalCluster exists.
     pub parent_path: Option<&'a str>,
     /// The LogicalCluster that belongs to the Workspace, if it exists.
     pub child: Option<&'a Object>,
-    /// The cluster that the Workspace names belongs to somebody else.
+    /// Whether the cluster assigned to the Workspace has a different owner.
     pub is_taken: bool,
-    /// Shards that may be chosen: schedulable and selected.
+    /// The schedulable shards that match the Workspace's location selector.
     pub candidates: &'a [ShardView],
     /// The shard that was chosen, if it exists.
     pub shard: Option<&'a ShardView>,
-    /// Why the type cannot be resolved, else what it asks for.
-    pub kind: Result<TypeView, String>,
-    /// A cluster name nobody has: used when one is due.
+    /// The Workspace's type, or the error from resolving it.
+    pub workspace_type: Result<TypeView, String>,
+    /// A random cluster name, used if the Workspace needs one.
     pub fresh_name: ClusterName,
-    /// A number to choose a shard by.
-    pub dice: usize,
-    /// RFC 3339, seconds, and as seconds since 1970.
+    /// A random number used to pick one of the candidates.
+    pub shard_choice: usize,
+    /// The current time in RFC 3339 format. `now_secs` is the same time in Unix seconds.
     pub now: &'a str,
     pub now_secs: i64,
-    /// Since when the Workspace exists, in seconds since 1970.
-    pub since_secs: i64,
+    /// The Workspace's creation time in Unix seconds.
+    pub created_secs: i64,
 }
 
-pub(super) fn canonical_path(s: &Snapshot<'_>) -> String {
+pub(super) fn canonical_path(s: &WorkspaceSnapshot<'_>) -> String {
     format!("{}:{}", s.parent_path.unwrap_or(s.cluster.as_str()), s.workspace.name())
 }

@@ -1,4 +1,5 @@
-//! An APIBinding: its export is one that the caller may bind, and its label says which.
+//! Admission for APIBindings. Checks that the caller may bind the export, and records the export in
+//! a label.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
@@ -8,17 +9,17 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
+use super::context::PluginContext;
 use super::errors::forbidden;
-use super::readers::Readers;
 use crate::api::{self, ApiBindingSpec, ApiBindingStatus, BindingExport};
 use crate::names::{self, group};
 use crate::{conversion, hash, references};
 
-pub struct ApiBinding(pub Readers);
+pub struct ApiBinding(pub PluginContext);
 
 impl ApiBinding {
-    /// The cluster of the export. Exports of `root` are taken as given: when a shard starts they
-    /// come after the bindings.
+    /// Returns the export's cluster. Exports in `root` do not have to exist, because a new shard
+    /// creates its bindings before them.
     fn export_cluster(&self, binding: &ClusterName, export: &BindingExport) -> Option<ClusterName> {
         let cluster = self.0.export_cluster(binding, &export.path)?;
         if !["", "root"].contains(&export.path.as_str()) {
@@ -28,17 +29,18 @@ impl ApiBinding {
     }
 }
 
-/// One answer for "does not exist" and "may not": neither is told.
+/// Builds the error for both a missing export and a missing permission, so that callers cannot tell
+/// them apart.
 fn no_permission(attributes: &Attributes<'_>, object: &Object, export: &BindingExport) -> Status {
     let action = if attributes.operation == Operation::Create { "create" } else { "update" };
     let name = references::key(&export.path, &export.name);
-    let why = format!("unable to {action} APIBinding: no permission to bind to export {name}");
-    forbidden(attributes, Some(object), why)
+    let message = format!("unable to {action} APIBinding: no permission to bind to export {name}");
+    forbidden(attributes, Some(object), message)
 }
 
-/// The export, where the write sets or changes it (or its label).
+/// Returns the export reference if the write sets or changes it or its label.
 fn changed_export(attributes: &Attributes<'_>, object: &Object) -> Option<BindingExport> {
-    let export = |o: &Object| api::part::<ApiBindingSpec>(o, "spec").reference.export;
+    let export = |o: &Object| api::parse_field::<ApiBindingSpec>(o, "spec").reference.export;
     let same = attributes.old.is_some_and(|old| {
         export(old) == export(object)
             && old.label(names::EXPORT_LABEL) == object.label(names::EXPORT_LABEL)
@@ -57,7 +59,7 @@ impl Plugin for ApiBinding {
             return Ok(());
         }
         if attributes.version == "v1alpha1"
-            && let Some(error) = overhanging_claims(object)
+            && let Some(error) = validate_overhanging_claims(object)
         {
             return Err(forbidden(attributes, Some(object), error));
         }
@@ -65,7 +67,7 @@ impl Plugin for ApiBinding {
         let cluster = self.export_cluster(attributes.cluster, &export);
         let cluster = cluster.ok_or_else(|| no_permission(attributes, object, &export))?;
         object.set_label(names::EXPORT_LABEL, &hash::export_label(&cluster, &export.name));
-        // The export's owner sees the binding, whatever it claims.
+        // The export's owner can always see the binding, regardless of permission claims.
         object.set_label(
             &hash::claim_label_key(&cluster, &export.name),
             &hash::reflexive_claim_value(),
@@ -81,30 +83,30 @@ impl Plugin for ApiBinding {
         let Some(object) = object.filter(|_| attributes.is(group::APIS, "apibindings")) else {
             return Ok(());
         };
-        let errors = invalid(attributes, object);
+        let errors = validate_binding(attributes, object);
         if !errors.is_empty() {
             let list: Vec<String> = errors.iter().map(ToString::to_string).collect();
             return Err(forbidden(attributes, Some(object), format!("[{}]", list.join(" "))));
         }
         let Some(export) = changed_export(attributes, object) else { return Ok(()) };
-        let refused = || no_permission(attributes, object, &export);
-        let cluster = self.export_cluster(attributes.cluster, &export).ok_or_else(refused)?;
+        let denied = || no_permission(attributes, object, &export);
+        let cluster = self.export_cluster(attributes.cluster, &export).ok_or_else(denied)?;
         if !self.0.may_bind(attributes.user, &cluster, &export.name).await {
-            return Err(refused());
+            return Err(denied());
         }
-        let wanted = hash::export_label(&cluster, &export.name);
+        let expected = hash::export_label(&cluster, &export.name);
         let got = object.label(names::EXPORT_LABEL).unwrap_or("");
-        if got != wanted {
+        if got != expected {
             let path = format!("metadata.labels[{}]", names::EXPORT_LABEL);
-            let error = FieldError::invalid(path, got, format!("must be set to {wanted:?}"));
+            let error = FieldError::invalid(path, got, format!("must be set to {expected:?}"));
             return Err(forbidden(attributes, Some(object), error));
         }
         Ok(())
     }
 }
 
-fn invalid(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldError> {
-    let spec: ApiBindingSpec = api::part(object, "spec");
+fn validate_binding(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldError> {
+    let spec: ApiBindingSpec = api::parse_field(object, "spec");
     let mut errors = Vec::new();
     match &spec.reference.export {
         None => errors.push(FieldError::required("spec.reference.export", "")),
@@ -125,21 +127,22 @@ fn invalid(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldError> {
             let all = selector["matchAll"] == true;
             for key in ["matchLabels", "matchExpressions"] {
                 if all && has(key) {
-                    let why = format!("{key} cannot be used with matchAll");
+                    let message = format!("{key} cannot be used with matchAll");
                     errors.push(FieldError::invalid(
                         format!("{path}.{key}"),
                         selector.clone(),
-                        why,
+                        message,
                     ));
                 }
             }
             if !all && !has("matchLabels") && !has("matchExpressions") {
-                let why = "either one of matchAll, matchLabels, or matchExpressions must be set";
-                errors.push(FieldError::required(path, why));
+                let message =
+                    "either one of matchAll, matchLabels, or matchExpressions must be set";
+                errors.push(FieldError::required(path, message));
             }
         }
     }
-    let phase = |o: &Object| api::part::<ApiBindingStatus>(o, "status").phase;
+    let phase = |o: &Object| api::parse_field::<ApiBindingStatus>(o, "status").phase;
     if let Some(before) = attributes.old.map(phase)
         && !before.is_empty()
         && phase(object).is_empty()
@@ -152,19 +155,20 @@ fn invalid(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldError> {
     errors
 }
 
-/// Claims that v1alpha1 carries in an annotation must be those of the spec.
-pub(super) fn overhanging_claims(object: &Object) -> Option<FieldError> {
+/// Checks that the claims that v1alpha1 stores in an annotation also appear in the spec.
+pub(super) fn validate_overhanging_claims(object: &Object) -> Option<FieldError> {
     let key = conversion::PERMISSION_CLAIMS;
     let text = object.annotation(key)?;
-    let error =
-        |why: &str| Some(FieldError::invalid(format!("metadata.annotations[{key}]"), text, why));
-    let Ok(carried) = serde_json::from_str::<Vec<Value>>(text) else {
+    let error = |message: &str| {
+        Some(FieldError::invalid(format!("metadata.annotations[{key}]"), text, message))
+    };
+    let Ok(annotated) = serde_json::from_str::<Vec<Value>>(text) else {
         return error("failed to decode overhanging permission claims");
     };
     let spec = object.at(&["spec", "permissionClaims"]).and_then(Value::as_array);
-    let known =
+    let is_in_spec =
         |claim: &Value| spec.into_iter().flatten().any(|c| conversion::same_resource(c, claim));
-    if carried.iter().all(known) {
+    if annotated.iter().all(is_in_spec) {
         return None;
     }
     error("permission claims defined in annotation do not match permission claims defined in spec")

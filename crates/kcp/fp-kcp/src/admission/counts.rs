@@ -12,11 +12,12 @@ use crate::names::group;
 
 const TENANTS_AGE_MAX: Duration = Duration::from_secs(1);
 
-/// How many objects there are, and how much they take.
+/// The number and total size of the objects in each cluster.
 #[derive(Default)]
 pub struct ObjectCounts {
     counts: Mutex<Counts>,
-    /// The sizes by top-level workspace, and when they were added up. Only kept when nearly full.
+    /// The total size per top-level workspace, and when it was computed. Only used when the server
+    /// is nearly full.
     tenants: Mutex<(Option<Instant>, HashMap<String, u64>)>,
     limits: SizeLimits,
 }
@@ -29,7 +30,7 @@ struct Counts {
 
 #[derive(Clone, Copy, Default, PartialEq)]
 struct Count {
-    /// Without events, which go by themselves.
+    /// Excludes events, which expire automatically.
     n_objects: u64,
     /// See [`size`].
     n_bytes: u64,
@@ -60,55 +61,59 @@ impl ObjectCounts {
         }
     }
 
-    pub(super) fn of(&self, cluster: &ClusterName) -> u64 {
+    pub(super) fn object_count(&self, cluster: &ClusterName) -> u64 {
         self.counts.lock().clusters.get(cluster).map_or(0, |count| count.n_objects)
     }
 
-    /// Why nothing can be added to a cluster.
-    pub fn refusal(&self, cluster: &ClusterName, paths: &Paths) -> Option<String> {
-        let (of_cluster, of_all) = {
+    /// Returns an error message if a size limit prevents adding data to a cluster.
+    pub fn limit_error(&self, cluster: &ClusterName, paths: &Paths) -> Option<String> {
+        let (cluster_bytes, total_bytes) = {
             let counts = self.counts.lock();
             (counts.clusters.get(cluster).map_or(0, |count| count.n_bytes), counts.n_bytes)
         };
-        let refusal = self.limits.refusal(of_cluster, of_all);
-        if refusal.is_some() || !self.limits.is_nearly_full(of_all) {
-            return refusal;
+        let limit_error = self.limits.limit_error(cluster_bytes, total_bytes);
+        if limit_error.is_some() || !self.limits.is_nearly_full(total_bytes) {
+            return limit_error;
         }
         let tenant = tenant_of(cluster, paths)?;
-        self.limits.is_large_tenant(self.of_tenant(&tenant, paths)).then(|| format!(
-            "the server is nearly full, and {tenant} with the workspaces below it takes more than a tenth of it: \
-             delete some objects, or ask an administrator of the server to raise --max-total-mib"
-        ))
+        self.limits.is_large_tenant(self.tenant_bytes(&tenant, paths)).then(|| {
+            format!(
+                "the server is nearly full, and {tenant} and its descendants use more than a tenth \
+             of its capacity: delete some objects, or ask an administrator of the server to \
+             raise --max-total-mib"
+            )
+        })
     }
 
-    fn of_tenant(&self, tenant: &str, paths: &Paths) -> u64 {
-        let (added_up, tenants) = &mut *self.tenants.lock();
-        if added_up.is_none_or(|at| at.elapsed() > TENANTS_AGE_MAX) {
+    fn tenant_bytes(&self, tenant: &str, paths: &Paths) -> u64 {
+        let (computed_at, tenants) = &mut *self.tenants.lock();
+        if computed_at.is_none_or(|at| at.elapsed() > TENANTS_AGE_MAX) {
             let clusters = self.counts.lock().clusters.clone();
             tenants.clear();
             for (cluster, count) in clusters {
                 *tenants.entry(tenant_of(&cluster, paths).unwrap_or_default()).or_default() +=
                     count.n_bytes;
             }
-            *added_up = Some(Instant::now());
+            *computed_at = Some(Instant::now());
         }
         tenants.get(tenant).copied().unwrap_or(0)
     }
 }
 
-/// The path of the top-level workspace that a cluster is in, such as `root:acme`.
+/// Returns the path of the top-level workspace that contains a cluster, such as `root:acme`.
 fn tenant_of(cluster: &ClusterName, paths: &Paths) -> Option<String> {
     Some(paths.path(cluster)?.split(':').take(2).collect::<Vec<_>>().join(":"))
 }
 
-/// The JSON of an object, and an estimate of what indexes keep of a large one.
+/// Returns the JSON size of an object. For a large object, adds an estimate of the memory used by
+/// indexes.
 fn size(gr: &Gr, entry: &Entry) -> u64 {
     const SMALL_BYTES: usize = 4 << 10;
     const BYTES_PER_OWNER: usize = 400;
     const BYTES_PER_RBAC_STRING: usize = 32;
     let mut bytes = entry.json.len();
     let count = |text| String::from_utf8_lossy(&entry.json).matches(text).count();
-    if bytes > SMALL_BYTES && entry.mentions("\"ownerReferences\"") {
+    if bytes > SMALL_BYTES && entry.json_contains("\"ownerReferences\"") {
         bytes += BYTES_PER_OWNER * count("\"uid\":");
     }
     if bytes > SMALL_BYTES && *gr.group == *group::RBAC {
@@ -117,52 +122,53 @@ fn size(gr: &Gr, entry: &Entry) -> u64 {
     bytes as u64
 }
 
-pub(super) fn is_event(of: &str, resource: &str) -> bool {
-    resource == "events" && matches!(of, "" | "events.k8s.io")
+pub(super) fn is_event(api_group: &str, resource: &str) -> bool {
+    resource == "events" && matches!(api_group, "" | "events.k8s.io")
 }
 
-/// In bytes of JSON.
+/// The size limits, in bytes of JSON.
 #[derive(Clone, Copy, Debug)]
 pub struct SizeLimits {
-    pub of_workspace: u64,
-    pub of_all: u64,
+    pub workspace_bytes: u64,
+    pub total_bytes: u64,
 }
 
 impl Default for SizeLimits {
     fn default() -> Self {
-        Self { of_workspace: u64::MAX, of_all: u64::MAX }
+        Self { workspace_bytes: u64::MAX, total_bytes: u64::MAX }
     }
 }
 
 impl SizeLimits {
-    /// The last fifth of the total is kept for tenants who use little, because a tenant can create any
-    /// number of workspaces.
-    pub fn is_nearly_full(&self, of_all: u64) -> bool {
-        of_all >= self.of_all / 5 * 4
+    /// Returns whether at most a fifth of the capacity is left. That part is reserved for small
+    /// tenants, because one tenant can create any number of workspaces.
+    pub fn is_nearly_full(&self, total_bytes: u64) -> bool {
+        total_bytes >= self.total_bytes / 5 * 4
     }
 
-    /// Whether a top-level workspace, with all below it, is too large to use the last fifth.
+    /// Returns whether a top-level workspace and its descendants are too large to use the reserved
+    /// capacity.
     pub fn is_large_tenant(&self, bytes: u64) -> bool {
-        bytes > self.of_all / 10
+        bytes > self.total_bytes / 10
     }
 
-    /// Why nothing can be added to a workspace of this size.
-    pub fn refusal(&self, of_workspace: u64, of_all: u64) -> Option<String> {
+    /// Returns an error message if the workspace or the server has reached its limit.
+    pub fn limit_error(&self, workspace_bytes: u64, total_bytes: u64) -> Option<String> {
         let mib = |bytes: u64| bytes >> 20;
-        if of_workspace >= self.of_workspace {
+        if workspace_bytes >= self.workspace_bytes {
             return Some(format!(
-                "the objects of this workspace take {} MiB, and may take {} MiB: delete some, or ask an \
-                 administrator of the server to raise --max-workspace-mib",
-                mib(of_workspace),
-                mib(self.of_workspace)
+                "the objects in this workspace use {} MiB, and the limit is {} MiB: delete \
+                 some, or ask an administrator of the server to raise --max-workspace-mib",
+                mib(workspace_bytes),
+                mib(self.workspace_bytes)
             ));
         }
-        (of_all >= self.of_all).then(|| {
+        (total_bytes >= self.total_bytes).then(|| {
             format!(
-                "the objects of all workspaces take {} MiB, and may take {} MiB: delete some, or ask an \
-                 administrator of the server to raise --max-total-mib",
-                mib(of_all),
-                mib(self.of_all)
+                "the objects in all workspaces use {} MiB, and the limit is {} MiB: delete \
+                 some, or ask an administrator of the server to raise --max-total-mib",
+                mib(total_bytes),
+                mib(self.total_bytes)
             )
         })
     }

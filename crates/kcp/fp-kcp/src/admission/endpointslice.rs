@@ -1,5 +1,5 @@
-//! An APIExportEndpointSlice: its status says whether the export exists and where it is served, so
-//! its author needs permission to bind the export.
+//! Admission for APIExportEndpointSlices. The status reveals whether the export exists and where it
+//! is served, so the creator needs permission to bind the export.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
@@ -8,12 +8,12 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 
+use super::context::PluginContext;
 use super::errors::forbidden;
-use super::readers::Readers;
 use crate::names::{self, group};
 use crate::{hash, references};
 
-pub struct ApiExportEndpointSlice(pub Readers);
+pub struct ApiExportEndpointSlice(pub PluginContext);
 
 #[async_trait]
 impl Plugin for ApiExportEndpointSlice {
@@ -21,8 +21,8 @@ impl Plugin for ApiExportEndpointSlice {
         "apis.kcp.io/APIExportEndpointSlice"
     }
 
-    /// The label says which export of another workspace was meant: its path may lead elsewhere
-    /// later.
+    /// Records an export from another workspace in a label, because its path may later resolve to a
+    /// different cluster.
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
         if !attributes.is(group::APIS, "apiexportendpointslices")
             || attributes.operation == Operation::Delete
@@ -60,9 +60,9 @@ impl Plugin for ApiExportEndpointSlice {
         };
         let text = |key: &str| object.text(&["spec", "export", key]).unwrap_or("");
         let (path, name) = (text("path"), text("name"));
-        let may = match self.0.export_cluster(attributes.cluster, path) {
+        let is_allowed = match self.0.export_cluster(attributes.cluster, path) {
             Some(cluster) => {
-                // As in kcp, an export that is named by its path must exist.
+                // As in kcp, an export that is referenced by path must exist.
                 let exists =
                     || self.0.exports.get(&Segment::CustomResources, &cluster, name).is_some();
                 (matches!(path, "" | "root") || exists())
@@ -70,13 +70,13 @@ impl Plugin for ApiExportEndpointSlice {
             }
             None => false,
         };
-        if may {
+        if is_allowed {
             return Ok(());
         }
         let export = references::key(path, name);
-        let why = format!(
+        let message = format!(
             "unable to create APIExportEndpointSlice: no permission to bind to export {export}"
         );
-        Err(forbidden(attributes, Some(object), why))
+        Err(forbidden(attributes, Some(object), message))
     }
 }

@@ -1,4 +1,5 @@
-//! An APIExport: its claims say whose API they mean, its resources fit their schemas' names.
+//! Admission for APIExports. Checks that permission claims have an identity and that resources
+//! match their schema names.
 
 use std::collections::BTreeSet;
 
@@ -17,11 +18,11 @@ use crate::names::group;
 
 pub struct ApiExport;
 
-/// How many resources an export may have: every binding to it looks at all of them.
+/// The maximum number of resources in an export. Reconciling a binding processes all of them.
 const RESOURCES_MAX: usize = 2_000;
 
-/// What may be claimed without an identity besides `apis.kcp.io`: group and resources
-/// (kcp `pkg/virtual/apiexport/schemas/builtin`).
+/// The groups and resources, besides `apis.kcp.io`, that can be claimed without an identity (kcp
+/// `pkg/virtual/apiexport/schemas/builtin`).
 const CLAIMABLE: [(&str, &[&str]); 10] = [
     ("", &["namespaces", "configmaps", "events", "resourcequotas", "secrets", "serviceaccounts"]),
     (
@@ -48,8 +49,8 @@ const CLAIMABLE: [(&str, &[&str]); 10] = [
     ("authentication.k8s.io", &["tokenreviews"]),
 ];
 
-fn is_claimable(of: &str, resource: &str) -> bool {
-    CLAIMABLE.iter().any(|(group, resources)| *group == of && resources.contains(&resource))
+fn is_claimable(api_group: &str, resource: &str) -> bool {
+    CLAIMABLE.iter().any(|(group, resources)| *group == api_group && resources.contains(&resource))
 }
 
 #[async_trait]
@@ -66,49 +67,49 @@ impl Plugin for ApiExport {
         let Some(object) = object.filter(|_| attributes.is(group::APIS, "apiexports")) else {
             return Ok(());
         };
-        let refuse = |error: FieldError| forbidden(attributes, Some(object), error);
+        let reject = |error: FieldError| forbidden(attributes, Some(object), error);
         let n_resources = n_resources(object);
         let grows = attributes.old.is_none_or(|old| self::n_resources(old) < n_resources);
         if n_resources > RESOURCES_MAX && grows {
-            return Err(refuse(FieldError::too_many("spec.resources", n_resources, RESOURCES_MAX)));
+            return Err(reject(FieldError::too_many("spec.resources", n_resources, RESOURCES_MAX)));
         }
         if attributes.version != "v1alpha1" {
-            return invalid(object).map_or(Ok(()), |e| Err(refuse(e)));
+            return validate_export(object).map_or(Ok(()), |e| Err(reject(e)));
         }
-        if let Some(error) =
-            overhanging_schemas(object).or_else(|| binding::overhanging_claims(object))
+        if let Some(error) = validate_overhanging_schemas(object)
+            .or_else(|| binding::validate_overhanging_claims(object))
         {
-            return Err(refuse(error));
+            return Err(reject(error));
         }
-        let mut newer = object.clone();
-        if let Some(convert) = conversion::of("apiexports") {
-            convert(&mut newer, "v1alpha1", "v1alpha2")
-                .map_err(|why| forbidden(attributes, Some(object), why))?;
+        let mut converted = object.clone();
+        if let Some(convert) = conversion::for_resource("apiexports") {
+            convert(&mut converted, "v1alpha1", "v1alpha2")
+                .map_err(|message| forbidden(attributes, Some(object), message))?;
         }
-        invalid(&newer).map_or(Ok(()), |e| Err(refuse(e)))
+        validate_export(&converted).map_or(Ok(()), |e| Err(reject(e)))
     }
 }
 
-/// In either version.
+/// Counts the resources of an export in either API version.
 fn n_resources(export: &Object) -> usize {
     let list =
         |name: &str| export.at(&["spec", name]).and_then(Value::as_array).map_or(0, Vec::len);
     list("resources") + list("latestResourceSchemas")
 }
 
-fn invalid(export: &Object) -> Option<FieldError> {
-    let spec: ApiExportSpec = api::part(export, "spec");
+fn validate_export(export: &Object) -> Option<FieldError> {
+    let spec: ApiExportSpec = api::parse_field(export, "spec");
     for (i, claim) in spec.permission_claims.iter().enumerate() {
-        let known = claim.group == group::APIS || is_claimable(&claim.group, &claim.resource);
-        if claim.identity_hash.is_empty() && !known {
+        let is_builtin = claim.group == group::APIS || is_claimable(&claim.group, &claim.resource);
+        if claim.identity_hash.is_empty() && !is_builtin {
             let path = format!("spec.permissionClaims[{i}].identityHash");
-            let why = "identityHash is required for API types that are not built-in";
-            return Some(FieldError::invalid(path, "", why));
+            let message = "identityHash is required for API types that are not built-in";
+            return Some(FieldError::invalid(path, "", message));
         }
     }
     for (i, resource) in spec.resources.iter().enumerate() {
-        let of = if resource.group.is_empty() { "core" } else { &resource.group };
-        let suffix = format!(".{}.{of}", resource.name);
+        let api_group = if resource.group.is_empty() { "core" } else { &resource.group };
+        let suffix = format!(".{}.{api_group}", resource.name);
         if !resource.schema.ends_with(&suffix) {
             let path = format!("spec.resources[{i}].schema");
             return Some(FieldError::invalid(
@@ -121,18 +122,19 @@ fn invalid(export: &Object) -> Option<FieldError> {
     None
 }
 
-/// Resources that v1alpha1 carries in an annotation are named once.
-fn overhanging_schemas(export: &Object) -> Option<FieldError> {
+/// Checks that the schemas that v1alpha1 stores in an annotation contain no duplicates.
+fn validate_overhanging_schemas(export: &Object) -> Option<FieldError> {
     let key = conversion::RESOURCE_SCHEMAS;
     let text = export.annotation(key)?;
-    let error =
-        |why: &str| Some(FieldError::invalid(format!("metadata.annotations[{key}]"), text, why));
-    let Ok(carried) = serde_json::from_str::<Vec<Value>>(text) else {
+    let error = |message: &str| {
+        Some(FieldError::invalid(format!("metadata.annotations[{key}]"), text, message))
+    };
+    let Ok(annotated) = serde_json::from_str::<Vec<Value>>(text) else {
         return error("failed to decode overhanging resource schemas");
     };
     let latest = export.at(&["spec", "latestResourceSchemas"]).and_then(Value::as_array);
-    let names = carried.iter().map(|r| &r["schema"]).chain(latest.into_iter().flatten());
+    let names = annotated.iter().map(|r| &r["schema"]).chain(latest.into_iter().flatten());
     let mut seen = BTreeSet::new();
-    let mut twice = names.filter(|name| !seen.insert(name.to_string()));
-    twice.next().and_then(|_| error("duplicate resource schema"))
+    let mut duplicates = names.filter(|name| !seen.insert(name.to_string()));
+    duplicates.next().and_then(|_| error("duplicate resource schema"))
 }

@@ -1,4 +1,4 @@
-//! A finalizer that every object of a kind must have and only the server takes away.
+//! Enforces a finalizer that every object of a resource must have and only the server may remove.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
@@ -16,7 +16,7 @@ pub struct Finalizer {
 }
 
 impl Finalizer {
-    fn on(&self, object: &Object) -> bool {
+    fn is_set_on(&self, object: &Object) -> bool {
         object.finalizers().contains(&self.finalizer)
     }
 }
@@ -28,11 +28,11 @@ impl Plugin for Finalizer {
     }
 
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
-        if !attributes.is(self.group, self.resource) || self.on(object) {
+        if !attributes.is(self.group, self.resource) || self.is_set_on(object) {
             return Ok(());
         }
         // Users who clear the finalizers of an object that is being deleted only remove their own.
-        let had = attributes.old.is_some_and(|old| self.on(old));
+        let had = attributes.old.is_some_and(|old| self.is_set_on(old));
         if !object.is_deleting() || (had && !attributes.user.is_master()) {
             object.add_finalizer(self.finalizer);
         }
@@ -53,9 +53,9 @@ impl Plugin for Finalizer {
             Operation::Update => !object.is_deleting(),
             _ => false,
         };
-        if must_have && !self.on(object) {
-            let why = format!("finalizer {name} is required");
-            return Err(forbidden(attributes, Some(object), why));
+        if must_have && !self.is_set_on(object) {
+            let message = format!("finalizer {name} is required");
+            return Err(forbidden(attributes, Some(object), message));
         }
         Ok(())
     }

@@ -1,5 +1,5 @@
-//! A LogicalCluster: initializers and terminators are taken over when it starts, and users change
-//! nothing of its life.
+//! Admission for LogicalClusters. Copies the initializers and terminators to the status when
+//! initialization starts, and prevents users from interfering with the lifecycle.
 
 use std::collections::BTreeSet;
 
@@ -12,28 +12,29 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
+use super::context::PluginContext;
 use super::errors::forbidden;
-use super::readers::Readers;
 use crate::api::{self, LogicalClusterSpec, LogicalClusterStatus, Phase, TypeRef};
 use crate::clusters::is_marked_inactive;
 use crate::names::{self, group, groups};
 
-pub struct LogicalCluster(pub Readers);
+pub struct LogicalCluster(pub PluginContext);
 
-/// Who may do anything to a LogicalCluster.
-const PRIVILEGED: [&str; 4] = [
+/// The groups with unrestricted access to LogicalClusters.
+const PRIVILEGED_GROUPS: [&str; 4] = [
     groups::MASTERS,
     groups::LOGICAL_CLUSTER_ADMIN,
     groups::EXTERNAL_LOGICAL_CLUSTER_ADMIN,
     groups::BOOTSTRAPPER,
 ];
 
-/// Whether the user acts for the server. A warrant does not make anybody privileged.
+/// Returns whether the user acts on behalf of the server. Warrants are ignored.
 pub(super) fn is_privileged(user: &User, cluster: &ClusterName) -> bool {
-    effective::in_scope(user, cluster.as_str()) && PRIVILEGED.iter().any(|g| user.in_group(g))
+    effective::in_scope(user, cluster.as_str())
+        && PRIVILEGED_GROUPS.iter().any(|g| user.in_group(g))
 }
 
-fn starts(old: &Object, new: &Object) -> bool {
+fn starts_initializing(old: &Object, new: &Object) -> bool {
     Phase::of(old) != Phase::Initializing && Phase::of(new) == Phase::Initializing
 }
 
@@ -49,13 +50,13 @@ impl Plugin for LogicalCluster {
         {
             return Ok(());
         }
-        if !attributes.old.is_some_and(|old| starts(old, object)) {
+        if !attributes.old.is_some_and(|old| starts_initializing(old, object)) {
             return Ok(());
         }
-        for member in ["initializers", "terminators"] {
-            match object.at(&["spec", member]).cloned() {
-                Some(list) => object.map_mut(&["status"]).insert(member.into(), list),
-                None => object.remove_at(&["status", member]),
+        for field in ["initializers", "terminators"] {
+            match object.at(&["spec", field]).cloned() {
+                Some(list) => object.map_mut(&["status"]).insert(field.into(), list),
+                None => object.remove_at(&["status", field]),
             };
         }
         Ok(())
@@ -70,7 +71,7 @@ impl Plugin for LogicalCluster {
             return Ok(());
         }
         if attributes.operation == Operation::Delete && *attributes.cluster == ClusterName::root() {
-            // Nobody could enter any workspace, and no server could start.
+            // Without `root`, no workspace would be accessible and no server could start.
             return Err(forbidden(attributes, object, "the workspace root cannot be deleted"));
         }
         if let (Operation::Update, Some(new)) = (attributes.operation, object) {
@@ -79,33 +80,34 @@ impl Plugin for LogicalCluster {
         if is_privileged(attributes.user, attributes.cluster) {
             return Ok(());
         }
-        let refused = match (attributes.operation, attributes.old, object) {
+        let error = match (attributes.operation, attributes.old, object) {
             (Operation::Create, ..) => Some("LogicalCluster cannot be created".to_owned()),
             (Operation::Delete, old, _) => {
                 let spec: LogicalClusterSpec =
-                    old.map(|o| api::part(o, "spec")).unwrap_or_default();
+                    old.map(|o| api::parse_field(o, "spec")).unwrap_or_default();
                 (!spec.directly_deletable).then(|| "LogicalCluster cannot be deleted".to_owned())
             }
-            (Operation::Update, Some(old), Some(new)) => match refused_update(old, new) {
-                Some(why) => Some(why),
-                None => self.refused_lifecycle(attributes, old, new).await,
+            (Operation::Update, Some(old), Some(new)) => match validate_update(old, new) {
+                Some(message) => Some(message),
+                None => self.authorize_lifecycle_change(attributes, old, new).await,
             },
             _ => None,
         };
-        refused.map_or(Ok(()), |why| Err(forbidden(attributes, object, why)))
+        error.map_or(Ok(()), |message| Err(forbidden(attributes, object, message)))
     }
 }
 
 impl LogicalCluster {
-    /// Initializers and terminators are finished by those who may act for their WorkspaceType.
-    async fn refused_lifecycle(
+    /// Checks that the user may act for the WorkspaceType of each removed initializer or
+    /// terminator. Returns an error message if not.
+    async fn authorize_lifecycle_change(
         &self,
         attributes: &Attributes<'_>,
         old: &Object,
         new: &Object,
     ) -> Option<String> {
         let (before, after): (LogicalClusterStatus, LogicalClusterStatus) =
-            (api::part(old, "status"), api::part(new, "status"));
+            (api::parse_field(old, "status"), api::parse_field(new, "status"));
         if after.terminators.iter().any(|name| !before.terminators.contains(name)) {
             return Some("status.terminators must not grow".into());
         }
@@ -118,36 +120,36 @@ impl LogicalCluster {
             .map(|name| ("initialize", name))
             .chain(terminators.map(|name| ("terminate", name)));
         for (verb, name) in finished {
-            if !self.acts_for(attributes.user, verb, name).await {
+            if !self.may_act_for(attributes.user, verb, name).await {
                 return Some(format!("missing verb={verb:?} permission on workspacetype {name}"));
             }
         }
         None
     }
 
-    /// `name` is the cluster and name of a WorkspaceType.
-    async fn acts_for(&self, user: &User, verb: &str, name: &str) -> bool {
-        let Some(kind) = TypeRef::parse(name) else { return false };
-        let Ok(cluster) = ClusterName::parse(&kind.path) else { return false };
-        self.0.may_on_type(user, &cluster, verb, &kind.name).await
+    /// Checks `verb` on the WorkspaceType `name`, which has the form `<cluster>:<name>`.
+    async fn may_act_for(&self, user: &User, verb: &str, name: &str) -> bool {
+        let Some(type_ref) = TypeRef::parse(name) else { return false };
+        let Ok(cluster) = ClusterName::parse(&type_ref.path) else { return false };
+        self.0.is_allowed_on_type(user, &cluster, verb, &type_ref.name).await
     }
 }
 
-/// Rejects a limit that is not a number. It would be ignored.
+/// Rejects a limit that is not a number, which would otherwise be silently ignored.
 fn check_object_limit(attributes: &Attributes<'_>, new: &Object) -> Result<(), Status> {
     let limit = |object: &Object| object.annotation(names::MAX_TOTAL_OBJECTS).map(str::to_owned);
     let before = attributes.old.and_then(limit);
-    match limit(new).filter(|now| !now.is_empty() && Some(now) != before.as_ref()) {
-        Some(now) if now.parse::<u64>().is_err() => {
+    match limit(new).filter(|value| !value.is_empty() && Some(value) != before.as_ref()) {
+        Some(value) if value.parse::<u64>().is_err() => {
             let path = format!("metadata.annotations[{}]", names::MAX_TOTAL_OBJECTS);
-            let error = FieldError::invalid(path, now, "must be a whole number");
+            let error = FieldError::invalid(path, value, "must be a whole number");
             Err(forbidden(attributes, Some(new), error))
         }
         _ => Ok(()),
     }
 }
 
-fn refused_update(old: &Object, new: &Object) -> Option<String> {
+fn validate_update(old: &Object, new: &Object) -> Option<String> {
     let created_by = |o: &Object| o.at(&["spec", "createdBy"]).cloned();
     if created_by(old) != created_by(new) {
         let value = created_by(new).unwrap_or(Value::Null);
@@ -156,24 +158,31 @@ fn refused_update(old: &Object, new: &Object) -> Option<String> {
         );
     }
     let (old_spec, new_spec): (LogicalClusterSpec, LogicalClusterSpec) =
-        (api::part(old, "spec"), api::part(new, "spec"));
+        (api::parse_field(old, "spec"), api::parse_field(new, "spec"));
     let (before, after): (LogicalClusterStatus, LogicalClusterStatus) =
-        (api::part(old, "status"), api::part(new, "status"));
+        (api::parse_field(old, "status"), api::parse_field(new, "status"));
     let set = |list: &[String]| list.iter().cloned().collect::<BTreeSet<_>>();
-    let (was, is) = (set(&before.initializers), set(&after.initializers));
+    let (old_initializers, new_initializers) =
+        (set(&before.initializers), set(&after.initializers));
     if set(&old_spec.initializers) != set(&new_spec.initializers) {
         return Some("spec.initializers is immutable".into());
     }
-    if starts(old, new) && set(&new_spec.initializers) != is {
+    if starts_initializing(old, new) && set(&new_spec.initializers) != new_initializers {
         return Some("status.initializers do not equal spec.initializers".into());
     }
-    if !starts(old, new) && after.phase == Phase::Initializing && !was.is_superset(&is) {
+    if !starts_initializing(old, new)
+        && after.phase == Phase::Initializing
+        && !old_initializers.is_superset(&new_initializers)
+    {
         return Some("status.initializers must not grow".into());
     }
-    if after.phase != Phase::Initializing && was != is {
+    if after.phase != Phase::Initializing && old_initializers != new_initializers {
         return Some("status.initializers is immutable after initialization".into());
     }
-    if before.phase == Phase::Initializing && after.phase != Phase::Initializing && !is.is_empty() {
+    if before.phase == Phase::Initializing
+        && after.phase != Phase::Initializing
+        && !new_initializers.is_empty()
+    {
         return Some("status.initializers is not empty".into());
     }
     if rank(before.phase) > rank(after.phase) {
@@ -193,8 +202,8 @@ fn refused_update(old: &Object, new: &Object) -> Option<String> {
     None
 }
 
-/// The phases that a user's write may pass through, in this order only; the others are the
-/// server's.
+/// Orders the phases so that a user's write can only move forward. Phases with rank 0 are reserved
+/// for the server.
 fn rank(phase: Phase) -> u8 {
     match phase {
         Phase::Scheduling => 2,

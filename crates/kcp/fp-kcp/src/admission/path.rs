@@ -1,4 +1,4 @@
-//! The annotation `kcp.io/path` is the workspace's own path, wherever it stands.
+//! Ensures that the `kcp.io/path` annotation of any object matches the path of its workspace.
 
 use std::sync::Arc;
 
@@ -15,8 +15,9 @@ use crate::names::{self, group};
 pub struct PathAnnotation(pub Arc<Paths>);
 
 impl PathAnnotation {
-    /// The path that the object must carry; `None` when it need not.
-    fn wanted(
+    /// Returns the path that the object must be annotated with, or `None` if it needs no
+    /// annotation.
+    fn required_path(
         &self,
         attributes: &Attributes<'_>,
         object: &Object,
@@ -26,21 +27,21 @@ impl PathAnnotation {
         {
             return Ok(None);
         }
-        let binding = attributes.is(group::APIS, "apibindings");
-        let always = binding
+        let is_binding = attributes.is(group::APIS, "apibindings");
+        let is_required = is_binding
             || attributes.is(group::APIS, "apiexports")
             || attributes.is(group::CACHE, "clustercachedresources")
             || attributes.is(group::TENANCY, "workspacetypes");
-        if !always && object.annotation(names::PATH).is_none() {
+        if !is_required && object.annotation(names::PATH).is_none() {
             return Ok(None);
         }
         match self.0.path(attributes.cluster) {
             Some(path) => Ok(Some(path)),
-            // A binding may come before its workspace when a shard starts.
-            None if binding => Ok(None),
+            // While a shard is starting, a binding may be created before its workspace.
+            None if is_binding => Ok(None),
             None => {
-                let why = format!("cannot get this workspace: {NO_LOGICAL_CLUSTER}");
-                Err(forbidden(attributes, Some(object), why))
+                let message = format!("cannot get this workspace: {NO_LOGICAL_CLUSTER}");
+                Err(forbidden(attributes, Some(object), message))
             }
         }
     }
@@ -53,7 +54,7 @@ impl Plugin for PathAnnotation {
     }
 
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
-        if let Some(path) = self.wanted(attributes, object)? {
+        if let Some(path) = self.required_path(attributes, object)? {
             object.set_annotation(names::PATH, &path);
         }
         Ok(())
@@ -65,16 +66,16 @@ impl Plugin for PathAnnotation {
         object: Option<&Object>,
     ) -> Result<(), Status> {
         let Some(object) = object else { return Ok(()) };
-        let Some(wanted) = self.wanted(attributes, object)? else { return Ok(()) };
+        let Some(expected) = self.required_path(attributes, object)? else { return Ok(()) };
         let got = object.annotation(names::PATH).unwrap_or("");
-        if got == wanted || attributes.is(group::APIS, "apibindings") {
+        if got == expected || attributes.is(group::APIS, "apibindings") {
             return Ok(());
         }
-        let why = format!(
-            "annotation for {}, {:?} must match canonical path {wanted:?}, but got {got:?}",
+        let message = format!(
+            "annotation for {}, {:?} must match canonical path {expected:?}, but got {got:?}",
             attributes.name,
             names::PATH
         );
-        Err(forbidden(attributes, Some(object), why))
+        Err(forbidden(attributes, Some(object), message))
     }
 }

@@ -1,4 +1,4 @@
-//! Names, groups and annotations that only the server uses.
+//! Admission plugins that protect reserved names, groups and annotations.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ fn in_system(attributes: &Attributes<'_>, cluster: &str) -> bool {
     attributes.cluster.as_str().strip_prefix("system:") == Some(cluster)
 }
 
-/// Annotations of `apis.kcp.io` mark bound CRDs.
+/// Reserves the `apis.kcp.io` annotations, which mark bound CRDs.
 pub struct CrdAnnotations;
 
 #[async_trait]
@@ -59,7 +59,7 @@ impl Plugin for CrdAnnotations {
     }
 }
 
-/// CRDs of `apis.kcp.io` are the system's.
+/// Reserves the group `apis.kcp.io` for system CRDs.
 pub struct CrdGroups;
 
 #[async_trait]
@@ -74,16 +74,20 @@ impl Plugin for CrdGroups {
         object: Option<&Object>,
     ) -> Result<(), Status> {
         let Some(object) = object.filter(|_| is_crd(attributes)) else { return Ok(()) };
-        let of = object.text(&["spec", "group"]).unwrap_or("");
-        if of.ends_with(group::APIS) && !in_system(attributes, system::SYSTEM_CRDS) {
-            return Err(forbidden(attributes, Some(object), format!("{of} is a reserved group")));
+        let api_group = object.text(&["spec", "group"]).unwrap_or("");
+        if api_group.ends_with(group::APIS) && !in_system(attributes, system::SYSTEM_CRDS) {
+            return Err(forbidden(
+                attributes,
+                Some(object),
+                format!("{api_group} is a reserved group"),
+            ));
         }
         Ok(())
     }
 }
 
-/// A binding shadows a CRD of the same resource, so new objects would be stored with the API's
-/// provider.
+/// Rejects a CRD whose resource is already bound. The binding would shadow the CRD, so new objects
+/// would be stored with the API provider.
 pub struct BoundResources(pub Arc<Tiers>);
 
 #[async_trait]
@@ -97,23 +101,24 @@ impl Plugin for BoundResources {
         attributes: &Attributes<'_>,
         object: Option<&Object>,
     ) -> Result<(), Status> {
-        let creates = is_crd(attributes) && attributes.operation == Operation::Create;
-        let Some(object) = object.filter(|_| creates) else { return Ok(()) };
+        let is_create = is_crd(attributes) && attributes.operation == Operation::Create;
+        let Some(object) = object.filter(|_| is_create) else { return Ok(()) };
         let text = |path: &[&str]| object.text(path).unwrap_or("");
         let (group, plural) = (text(&["spec", "group"]), text(&["spec", "names", "plural"]));
         match self.0.binding_of(attributes.cluster, group, plural) {
             Some(binding) => {
-                let why =
+                let message =
                     format!("cannot create because resource is bound by APIBinding {binding:?}");
-                Err(forbidden(attributes, Some(object), why))
+                Err(forbidden(attributes, Some(object), message))
             }
             None => Ok(()),
         }
     }
 }
 
-/// A workspace's own ClusterRole replaces the one of `system:admin` with its name, also in bindings
-/// that exist. Older versions let users create such roles; they stay as they are.
+/// Reserves the names of the ClusterRoles in `system:admin`. A workspace's own ClusterRole with the
+/// same name would override one, even for existing bindings. Older versions let users create such
+/// roles, and those are left unchanged.
 pub struct RoleNames(pub Arc<Rbac>);
 
 #[async_trait]
@@ -139,20 +144,18 @@ impl Plugin for RoleNames {
         if same || self.0.cluster_role(&[&admin], name).is_none() {
             return Ok(());
         }
-        let why = match attributes.operation {
+        let message = match attributes.operation {
             Operation::Delete => {
-                "every workspace has a ClusterRole of this name, which its bindings would then grant"
+                "this ClusterRole overrides a built-in one, which its bindings would grant if \
+                 it were deleted"
             }
-            _ => {
-                "every workspace has a ClusterRole of this name, which cannot be replaced: choose \
-                 another name"
-            }
+            _ => "a built-in ClusterRole has this name and cannot be replaced: choose another name",
         };
-        Err(forbidden(attributes, object, why))
+        Err(forbidden(attributes, object, message))
     }
 }
 
-/// WorkspaceTypes that mean something else in `kubectl ws` and in limits.
+/// Reserves the WorkspaceType names that have a special meaning in `kubectl ws` and in type limits.
 pub struct Names;
 
 #[async_trait]
@@ -162,10 +165,10 @@ impl Plugin for Names {
     }
 
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
-        let creates = attributes.operation == Operation::Create
+        let is_create = attributes.operation == Operation::Create
             && attributes.is(group::TENANCY, "workspacetypes");
         let name = object.name();
-        if creates && matches!(name, "any" | "system") {
+        if is_create && matches!(name, "any" | "system") {
             let error = FieldError::invalid("metadata.name", name, "name is reserved");
             return Err(forbidden(attributes, Some(object), error));
         }

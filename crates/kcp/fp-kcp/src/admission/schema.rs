@@ -1,5 +1,5 @@
-//! An APIResourceSchema: its name says what it defines, it makes a CRD that is served, and it never
-//! changes.
+//! Admission for APIResourceSchemas. The name must match the resource, the schema must produce a
+//! valid CRD, and the spec is immutable.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
 use fp_base::ClusterScope;
 use fp_object::Object;
-use fp_object::field::{Bad, ErrorType, FieldError};
+use fp_object::field::{BadValue, ErrorType, FieldError};
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_verbs::limits::pool::Pool;
@@ -18,7 +18,7 @@ use crate::names::group;
 
 pub struct ApiResourceSchema(pub Arc<Pool>);
 
-/// Kubernetes' own groups without a dot.
+/// The Kubernetes API groups whose names contain no dot.
 const SINGLE_WORD_GROUPS: [&str; 5] = ["apps", "autoscaling", "batch", "extensions", "policy"];
 
 #[async_trait]
@@ -37,19 +37,19 @@ impl Plugin for ApiResourceSchema {
             return Ok(());
         };
         let mut errors = match (attributes.operation, attributes.old) {
-            // An equal spec was checked when it was stored.
+            // An unchanged spec was already validated when it was stored.
             (Operation::Update, Some(old)) if old.get("spec") == object.get("spec") => Vec::new(),
             _ => {
                 let scope = ClusterScope::One(attributes.cluster.clone());
                 let object = object.clone();
-                self.0.run(&scope, move || invalid(&object)).await?
+                self.0.run(&scope, move || validate_schema(&object)).await?
             }
         };
         if attributes.old.is_some_and(|old| old.get("spec") != object.get("spec")) {
-            // The value is left out: it is a whole schema.
+            // Omit the value, which is an entire schema.
             let (kind, field, detail) =
                 (ErrorType::Invalid, "spec".to_owned(), "is immutable".to_owned());
-            errors.push(FieldError { kind, field, bad: Bad::Omit, detail });
+            errors.push(FieldError { kind, field, bad_value: BadValue::Omit, detail });
         }
         if errors.is_empty() {
             return Ok(());
@@ -59,14 +59,15 @@ impl Plugin for ApiResourceSchema {
     }
 }
 
-fn invalid(schema: &Object) -> Vec<FieldError> {
-    let of = schema.text(&["spec", "group"]).unwrap_or("");
+fn validate_schema(schema: &Object) -> Vec<FieldError> {
+    let api_group = schema.text(&["spec", "group"]).unwrap_or("");
     let plural = schema.text(&["spec", "names", "plural"]).unwrap_or("");
-    let mut errors: Vec<FieldError> = invalid_name(schema.name(), plural, of).into_iter().collect();
-    if of == "core" {
+    let mut errors: Vec<FieldError> =
+        validate_name(schema.name(), plural, api_group).into_iter().collect();
+    if api_group == "core" {
         errors.push(FieldError::invalid(
             "spec.group",
-            of,
+            api_group,
             "must be empty string for the core group",
         ));
     }
@@ -75,26 +76,26 @@ fn invalid(schema: &Object) -> Vec<FieldError> {
     }
     let mut crd = match bound::crd(schema) {
         Ok(crd) => crd,
-        // The schema of schemas has a rule of its own for that.
+        // The APIResourceSchema CRD has its own validation rule for this.
         Err(bound::Error::NoConversion(_)) => return errors,
     };
-    // The schema's uid, which names the CRD, is not made yet.
+    // The CRD is named after the schema's UID, which has not been assigned yet.
     crd.set_meta("name", "schema");
     let strategy = &fp_builtin::crd::STRATEGY;
     (strategy.default)(&mut crd);
     (strategy.prepare_create)(&mut crd);
     let mut errors = (strategy.validate)(&crd);
-    errors.retain(|e| e.field != "spec.group" || !SINGLE_WORD_GROUPS.contains(&of));
+    errors.retain(|e| e.field != "spec.group" || !SINGLE_WORD_GROUPS.contains(&api_group));
     errors.iter_mut().for_each(to_schema_path);
     errors
 }
 
-fn invalid_name(name: &str, plural: &str, of: &str) -> Option<FieldError> {
+fn validate_name(name: &str, plural: &str, api_group: &str) -> Option<FieldError> {
     if plural.is_empty() {
         return None;
     }
-    let of = if of.is_empty() { "core" } else { of };
-    let suffix = format!(".{plural}.{of}");
+    let api_group = if api_group.is_empty() { "core" } else { api_group };
+    let suffix = format!(".{plural}.{api_group}");
     let Some(prefix) = name.strip_suffix(&suffix) else {
         return Some(FieldError::invalid("metadata.name", name, format!("must end in {suffix}")));
     };
@@ -104,21 +105,22 @@ fn invalid_name(name: &str, plural: &str, of: &str) -> Option<FieldError> {
         && bytes.iter().all(inner)
         && bytes.last().is_some_and(|b| *b != b'-');
     (!ok).then(|| {
-        let why = format!("must match ^[a-z]([-a-z0-9]*[a-z0-9])?$ in front of {suffix}");
-        FieldError::invalid("metadata.name", name, why)
+        let message = format!("must match ^[a-z]([-a-z0-9]*[a-z0-9])?$ in front of {suffix}");
+        FieldError::invalid("metadata.name", name, message)
     })
 }
 
-/// What a CRD of one version has at its top, a schema has in its version.
+/// Rewrites an error's field path for the schema. CRD validation reports the fields of a single
+/// version at the top level of the spec.
 fn to_schema_path(error: &mut FieldError) {
-    for (hoisted, own) in [
+    for (hoisted, versioned) in [
         ("spec.validation", "spec.versions[0].schema"),
         ("spec.subresources", "spec.versions[0].subresources"),
         ("spec.additionalPrinterColumns", "spec.versions[0].additionalPrinterColumns"),
         ("spec.selectableFields", "spec.versions[0].selectableFields"),
     ] {
         if let Some(rest) = error.field.strip_prefix(hoisted) {
-            error.field = format!("{own}{rest}");
+            error.field = format!("{versioned}{rest}");
             return;
         }
     }

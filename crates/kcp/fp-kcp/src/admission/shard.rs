@@ -1,4 +1,4 @@
-//! A Shard's URLs default to its base URL, which its schema requires.
+//! Defaults a Shard's other URLs to its base URL, which is a required field.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Plugin};

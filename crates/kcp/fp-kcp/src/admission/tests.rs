@@ -1,12 +1,12 @@
-//! The whole chain over a small world, with the real authorizer.
+//! Tests the full admission chain against a few workspaces, using the real authorizer.
 
-use fp_admission::namespace::Namespace;
+use fp_admission::namespace::NamespaceState;
 use fp_admission::{Attributes, Chain, Operation};
 use fp_auth::union::{AllowGroups, Union};
 use fp_auth::{AUTHENTICATED, User};
 use fp_base::{Gr, Identity, Segment};
 use fp_informer::{Change, ChangeKind, TableId};
-use fp_schema::{Origin, ResourceInfo, Sub};
+use fp_schema::{Origin, ResourceInfo, Subresource};
 use serde_json::{Value, json};
 
 use super::counts::SizeLimits;
@@ -16,19 +16,19 @@ use crate::testing::{cluster, entry, key, object};
 
 const IDENTITY: &str = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
 
-struct World {
+struct Fixture {
     chain: Chain,
     indexes: Indexes,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
         let indexes = Indexes::new(Vec::new(), SizeLimits::default());
         let union = Union(vec![
             Arc::new(AllowGroups(vec!["system:masters".into()])),
             Arc::new(indexes.authorizer()),
         ]);
-        let readers = Readers {
+        let context = PluginContext {
             pool: Arc::default(),
             clusters: indexes.clusters.clone(),
             objects: indexes.objects.clone(),
@@ -39,29 +39,29 @@ impl World {
             tiers: indexes.tiers.clone(),
             namespace: Arc::new(|_, name| {
                 let found = match name.as_str() {
-                    "default" => Namespace::Active,
-                    "ending" => Namespace::Terminating,
-                    _ => Namespace::Missing,
+                    "default" => NamespaceState::Active,
+                    "ending" => NamespaceState::Terminating,
+                    _ => NamespaceState::Missing,
                 };
                 Box::pin(async move { Ok(found) })
             }),
             authorizer: Arc::new(union),
         };
-        let world = Self { chain: Chain(plugins(&readers)), indexes };
-        world.fill();
-        world
+        let fixture = Self { chain: Chain(plugins(&context)), indexes };
+        fixture.populate();
+        fixture
     }
 
-    fn fill(&self) {
+    fn populate(&self) {
         for text in [crate::assets::ADMIN_KUBE_RBAC, crate::assets::ADMIN_KCP_RBAC] {
-            crate::assets::many(text)
+            crate::assets::parse_list(text)
                 .into_iter()
                 .for_each(|o| self.put("system:admin", "", Value::Object(o)));
         }
         for text in
             [crate::assets::ROOT_RBAC, crate::assets::ROOT_EXPORTS, crate::assets::ROOT_TYPES]
         {
-            for mut object in crate::assets::many(text) {
+            for mut object in crate::assets::parse_list(text) {
                 object.set_annotation(names::PATH, "root");
                 if object.name() == "tenancy.kcp.io" && object.kind() == "APIExport" {
                     object.map_mut(&["status"]).insert("identityHash".into(), IDENTITY.into());
@@ -115,7 +115,7 @@ impl World {
         );
     }
 
-    fn put(&self, at: &str, segment: &str, object: Value) {
+    fn put(&self, cluster_name: &str, segment: &str, object: Value) {
         let group = object["apiVersion"].as_str().unwrap().split_once('/').unwrap().0.to_owned();
         let resource = format!("{}s", object["kind"].as_str().unwrap().to_lowercase());
         let segment = match group.as_str() {
@@ -124,7 +124,7 @@ impl World {
             _ => segment,
         };
         let text = |path: &str| object["metadata"][path].as_str().unwrap_or("").to_owned();
-        let key = key(at, &text("namespace"), &text("name"));
+        let key = key(cluster_name, &text("namespace"), &text("name"));
         let table =
             TableId { gr: Gr::new(&group, &resource), segment: Segment::parse(segment).unwrap() };
         let entry = Arc::new(entry(&key, object));
@@ -133,28 +133,28 @@ impl World {
         self.indexes.apply(&table, &change);
     }
 
-    /// Runs the chain; the object as it comes out, or why it is refused.
+    /// Runs the chain. Returns the mutated object or the rejection message.
     async fn run(
         &self,
         user: &User,
-        at: &str,
+        cluster_name: &str,
         gr: &str,
         operation: Operation,
         old: Option<&Value>,
         new: Option<Value>,
     ) -> Result<Value, String> {
         let info = info(gr);
-        let at = cluster(at);
+        let cluster_name = cluster(cluster_name);
         let old = old.cloned().map(object);
         let mut new = new.map(object);
         let name = new.as_ref().or(old.as_ref()).map_or("", |o| o.name()).to_owned();
         let namespace = new.as_ref().or(old.as_ref()).map_or("", |o| o.namespace()).to_owned();
         let attributes = Attributes {
             user,
-            cluster: &at,
+            cluster: &cluster_name,
             info: &info,
             version: "v1alpha2",
-            sub: Sub::Main,
+            sub: Subresource::Main,
             operation,
             namespace: &namespace,
             name: &name,
@@ -168,19 +168,25 @@ impl World {
         Ok(new.map_or(Value::Null, Value::Object))
     }
 
-    async fn create(&self, user: &User, at: &str, gr: &str, new: Value) -> Result<Value, String> {
-        self.run(user, at, gr, Operation::Create, None, Some(new)).await
+    async fn create(
+        &self,
+        user: &User,
+        cluster_name: &str,
+        gr: &str,
+        new: Value,
+    ) -> Result<Value, String> {
+        self.run(user, cluster_name, gr, Operation::Create, None, Some(new)).await
     }
 
     async fn update(
         &self,
         user: &User,
-        at: &str,
+        cluster_name: &str,
         gr: &str,
         old: &Value,
         new: Value,
     ) -> Result<Value, String> {
-        self.run(user, at, gr, Operation::Update, Some(old), Some(new)).await
+        self.run(user, cluster_name, gr, Operation::Update, Some(old), Some(new)).await
     }
 }
 
@@ -206,7 +212,7 @@ fn master() -> User {
     User::new("m", &["system:masters"])
 }
 
-fn refused(got: Result<Value, String>, want: &str) {
+fn assert_rejected(got: Result<Value, String>, want: &str) {
     assert_eq!(got.map(|o| o.to_string()).unwrap_err(), want);
 }
 
@@ -218,16 +224,18 @@ fn workspace(spec: Value) -> Value {
 
 #[tokio::test]
 async fn workspaces() {
-    let world = World::new();
-    let made = world.create(&alice(), "c-acme", WORKSPACES, workspace(json!({}))).await.unwrap();
-    assert_eq!(made["spec"]["type"], json!({"name": "universal", "path": "root"}));
+    let fixture = Fixture::new();
+    let created =
+        fixture.create(&alice(), "c-acme", WORKSPACES, workspace(json!({}))).await.unwrap();
+    assert_eq!(created["spec"]["type"], json!({"name": "universal", "path": "root"}));
     let owner = r#"{"username":"alice","groups":["system:authenticated","devs"]}"#;
-    assert_eq!(made["metadata"]["annotations"], json!({names::OWNER: owner}));
-    let made = world.create(&alice(), "c-team", WORKSPACES, workspace(json!({}))).await.unwrap();
-    assert_eq!(made["metadata"]["annotations"][names::REQUIRED_GROUPS], "devs");
+    assert_eq!(created["metadata"]["annotations"], json!({names::OWNER: owner}));
+    let created =
+        fixture.create(&alice(), "c-team", WORKSPACES, workspace(json!({}))).await.unwrap();
+    assert_eq!(created["metadata"]["annotations"][names::REQUIRED_GROUPS], "devs");
 
     let prefix = "workspaces.tenancy.kcp.io \"w\" is forbidden: ";
-    for (user, at, spec, want) in [
+    for (user, cluster_name, spec, want) in [
         (
             alice(),
             "c-acme",
@@ -273,8 +281,8 @@ async fn workspaces() {
         ),
         (alice(), "c-gone", json!({}), "logicalclusters.core.kcp.io \"cluster\" not found"),
     ] {
-        refused(
-            world.create(&user, at, WORKSPACES, workspace(spec)).await,
+        assert_rejected(
+            fixture.create(&user, cluster_name, WORKSPACES, workspace(spec)).await,
             &format!("{prefix}{want}"),
         );
     }
@@ -291,8 +299,8 @@ async fn workspaces() {
             "spec.cluster can only be changed by system privileged users",
         ),
     ] {
-        refused(
-            world.update(&user, "c-acme", WORKSPACES, &old, workspace(spec)).await,
+        assert_rejected(
+            fixture.update(&user, "c-acme", WORKSPACES, &old, workspace(spec)).await,
             &format!("{prefix}{want}"),
         );
     }
@@ -300,11 +308,11 @@ async fn workspaces() {
 
 #[tokio::test]
 async fn workspace_types() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let types = "workspacetypes.tenancy.kcp.io";
     let kind = |name: &str, spec: Value| json!({"metadata": {"name": name}, "spec": spec});
-    let made = world.create(&alice(), "c-acme", types, kind("t", json!({}))).await.unwrap();
-    assert_eq!(made["metadata"]["annotations"][names::PATH], "root:acme");
+    let created = fixture.create(&alice(), "c-acme", types, kind("t", json!({}))).await.unwrap();
+    assert_eq!(created["metadata"]["annotations"][names::PATH], "root:acme");
     let prefix = |name: &str| format!("workspacetypes.tenancy.kcp.io {name:?} is forbidden: ");
     for (name, spec, want) in [
         ("root", json!({}), "root workspace type can only be created in root cluster"),
@@ -330,100 +338,108 @@ async fn workspace_types() {
             "unable to create or update WorkspaceType: no permission to bind to export root:acme:gadgets",
         ),
     ] {
-        let got = world.create(&bob(), "c-team", types, kind(name, spec)).await;
-        refused(got, &format!("{}{want}", prefix(name)));
+        let got = fixture.create(&bob(), "c-team", types, kind(name, spec)).await;
+        assert_rejected(got, &format!("{}{want}", prefix(name)));
     }
     let bound = json!({"defaultAPIBindings": [{"path": "root", "export": "tenancy.kcp.io"}]});
-    world.create(&bob(), "c-team", types, kind("t", bound)).await.unwrap();
+    fixture.create(&bob(), "c-team", types, kind("t", bound)).await.unwrap();
 }
 
 #[tokio::test]
 async fn bindings() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let gr = "apibindings.apis.kcp.io";
     let binding = |path: &str, name: &str| json!({"metadata": {"name": "b"}, "spec": {"reference": {"export": {"path": path, "name": name}}}});
-    let made = world.create(&alice(), "c-team", gr, binding("root:acme", "gadgets")).await.unwrap();
+    let created =
+        fixture.create(&alice(), "c-team", gr, binding("root:acme", "gadgets")).await.unwrap();
     let acme = cluster("c-acme");
     assert_eq!(
-        made["metadata"]["labels"][names::EXPORT_LABEL],
+        created["metadata"]["labels"][names::EXPORT_LABEL],
         crate::hash::export_label(&acme, "gadgets")
     );
     assert_eq!(
-        made["metadata"]["labels"][crate::hash::claim_label_key(&acme, "gadgets")],
+        created["metadata"]["labels"][crate::hash::claim_label_key(&acme, "gadgets")],
         crate::hash::reflexive_claim_value()
     );
-    assert_eq!(made["metadata"]["finalizers"], json!([names::API_BINDING_FINALIZER]));
-    assert_eq!(made["metadata"]["annotations"][names::PATH], "root:acme:team");
+    assert_eq!(created["metadata"]["finalizers"], json!([names::API_BINDING_FINALIZER]));
+    assert_eq!(created["metadata"]["annotations"][names::PATH], "root:acme:team");
 
     let slices = "apiexportendpointslices.apis.kcp.io";
     for export in ["gadgets", "unknown"] {
         let slice = json!({
             "metadata": {"name": "s"}, "spec": {"export": {"path": "root:acme", "name": export}},
         });
-        let made = world.create(&alice(), "c-team", slices, slice.clone()).await;
-        assert_eq!(made.is_ok(), export == "gadgets");
-        let why = format!(
+        let created = fixture.create(&alice(), "c-team", slices, slice.clone()).await;
+        assert_eq!(created.is_ok(), export == "gadgets");
+        let message = format!(
             "{slices} \"s\" is forbidden: unable to create APIExportEndpointSlice: no permission to \
              bind to export root:acme:{export}"
         );
-        refused(world.create(&bob(), "c-team", slices, slice).await, &why);
+        assert_rejected(fixture.create(&bob(), "c-team", slices, slice).await, &message);
     }
 
     let prefix = "apibindings.apis.kcp.io \"b\" is forbidden: ";
-    let no = |export: &str| {
+    let no_permission = |export: &str| {
         format!("{prefix}unable to create APIBinding: no permission to bind to export {export}")
     };
-    refused(
-        world.create(&bob(), "c-team", gr, binding("root:acme", "gadgets")).await,
-        &no("root:acme:gadgets"),
+    assert_rejected(
+        fixture.create(&bob(), "c-team", gr, binding("root:acme", "gadgets")).await,
+        &no_permission("root:acme:gadgets"),
     );
-    refused(
-        world.create(&bob(), "c-team", gr, binding("root:acme", "nope")).await,
-        &no("root:acme:nope"),
+    assert_rejected(
+        fixture.create(&bob(), "c-team", gr, binding("root:acme", "nope")).await,
+        &no_permission("root:acme:nope"),
     );
-    refused(world.create(&bob(), "c-team", gr, binding("", "own")).await, &no("own"));
-    world.create(&bob(), "c-team", gr, binding("root", "tenancy.kcp.io")).await.unwrap();
+    assert_rejected(
+        fixture.create(&bob(), "c-team", gr, binding("", "own")).await,
+        &no_permission("own"),
+    );
+    fixture.create(&bob(), "c-team", gr, binding("root", "tenancy.kcp.io")).await.unwrap();
     let mut bad = binding("root", "tenancy.kcp.io");
     bad["spec"]["permissionClaims"] = json!([{"resource": "secrets", "selector": {}}]);
-    refused(
-        world.create(&master(), "c-team", gr, bad).await,
+    assert_rejected(
+        fixture.create(&master(), "c-team", gr, bad).await,
         &format!(
             "{prefix}[spec.permissionClaims[0].selector: Required value: \
              either one of matchAll, matchLabels, or matchExpressions must be set]"
         ),
     );
-    let mut deleting = made.clone();
+    let mut deleting = created.clone();
     deleting["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into();
     let mut stripped = deleting.clone();
     stripped["metadata"]["finalizers"] = json!([]);
-    let kept = world.update(&alice(), "c-team", gr, &deleting, stripped.clone()).await.unwrap();
-    assert_eq!(kept["metadata"]["finalizers"], json!([names::API_BINDING_FINALIZER]));
-    world.update(&master(), "c-team", gr, &deleting, stripped).await.unwrap();
+    let updated =
+        fixture.update(&alice(), "c-team", gr, &deleting, stripped.clone()).await.unwrap();
+    assert_eq!(updated["metadata"]["finalizers"], json!([names::API_BINDING_FINALIZER]));
+    fixture.update(&master(), "c-team", gr, &deleting, stripped).await.unwrap();
 }
 
 #[tokio::test]
 async fn logical_clusters() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let gr = "logicalclusters.core.kcp.io";
     let lc = |status: Value| json!({"metadata": {"name": "cluster", "finalizers": [names::LOGICAL_CLUSTER_DELETION_FINALIZER]}, "spec": {"initializers": ["a:b"]}, "status": status});
-    let made = world
+    let created = fixture
         .create(&master(), "c-new", gr, json!({"metadata": {"name": "cluster"}}))
         .await
         .unwrap();
-    assert_eq!(made["metadata"]["finalizers"], json!([names::LOGICAL_CLUSTER_DELETION_FINALIZER]));
-    let started = world
+    assert_eq!(
+        created["metadata"]["finalizers"],
+        json!([names::LOGICAL_CLUSTER_DELETION_FINALIZER])
+    );
+    let started = fixture
         .update(&master(), "c-team", gr, &lc(json!({})), lc(json!({"phase": "Initializing"})))
         .await
         .unwrap();
     assert_eq!(started["status"]["initializers"], json!(["a:b"]));
     let prefix = "logicalclusters.core.kcp.io \"cluster\" is forbidden: ";
-    refused(
-        world.create(&alice(), "c-new", gr, lc(json!({}))).await,
+    assert_rejected(
+        fixture.create(&alice(), "c-new", gr, lc(json!({}))).await,
         &format!("{prefix}LogicalCluster cannot be created"),
     );
     let got =
-        world.run(&alice(), "c-team", gr, Operation::Delete, Some(&lc(json!({}))), None).await;
-    refused(got, &format!("{prefix}LogicalCluster cannot be deleted"));
+        fixture.run(&alice(), "c-team", gr, Operation::Delete, Some(&lc(json!({}))), None).await;
+    assert_rejected(got, &format!("{prefix}LogicalCluster cannot be deleted"));
     for (before, after, want) in [
         (
             json!({"phase": "Initializing", "initializers": []}),
@@ -446,8 +462,8 @@ async fn logical_clusters() {
             "status.initializers is immutable after initialization",
         ),
     ] {
-        refused(
-            world.update(&alice(), "c-team", gr, &lc(before), lc(after)).await,
+        assert_rejected(
+            fixture.update(&alice(), "c-team", gr, &lc(before), lc(after)).await,
             &format!("{prefix}{want}"),
         );
     }
@@ -455,51 +471,54 @@ async fn logical_clusters() {
 
 #[tokio::test]
 async fn crds_and_shards() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let gr = "customresourcedefinitions.apiextensions.k8s.io";
     let crd = |group: &str, annotation: &str| json!({"metadata": {"name": "x", "annotations": {annotation: ""}}, "spec": {"group": group}});
     let prefix = "customresourcedefinitions.apiextensions.k8s.io \"x\" is forbidden: ";
     let annotation = format!("{prefix}extra.apis.kcp.io/x is a reserved annotation");
-    refused(
-        world.create(&master(), "c-team", gr, crd("g.dev", "extra.apis.kcp.io/x")).await,
+    assert_rejected(
+        fixture.create(&master(), "c-team", gr, crd("g.dev", "extra.apis.kcp.io/x")).await,
         &annotation,
     );
     let group = format!("{prefix}apis.kcp.io is a reserved group");
-    refused(world.create(&master(), "c-team", gr, crd("apis.kcp.io", "a")).await, &group);
-    world.create(&master(), "system:bound-crds", gr, crd("g.dev", names::BOUND_CRD)).await.unwrap();
-    world.create(&master(), "system:system-crds", gr, crd("apis.kcp.io", "a")).await.unwrap();
-    world.create(&alice(), "c-team", gr, crd("g.dev", "myapis.kcp.io/x")).await.unwrap();
+    assert_rejected(fixture.create(&master(), "c-team", gr, crd("apis.kcp.io", "a")).await, &group);
+    fixture
+        .create(&master(), "system:bound-crds", gr, crd("g.dev", names::BOUND_CRD))
+        .await
+        .unwrap();
+    fixture.create(&master(), "system:system-crds", gr, crd("apis.kcp.io", "a")).await.unwrap();
+    fixture.create(&alice(), "c-team", gr, crd("g.dev", "myapis.kcp.io/x")).await.unwrap();
 
     let shard = json!({"metadata": {"name": "s"}, "spec": {"baseURL": "https://b", "externalURL": "https://e"}});
-    let made = world.create(&master(), "root", "shards.core.kcp.io", shard).await.unwrap();
+    let created = fixture.create(&master(), "root", "shards.core.kcp.io", shard).await.unwrap();
     assert_eq!(
-        made["spec"],
+        created["spec"],
         json!({"baseURL": "https://b", "externalURL": "https://e", "virtualWorkspaceURL": "https://b"})
     );
 }
 
 #[tokio::test]
 async fn namespaces() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let config = |namespace: &str| json!({"metadata": {"name": "x", "namespace": namespace}});
-    world.create(&alice(), "c-team", "configmaps", config("default")).await.unwrap();
-    refused(
-        world.create(&alice(), "c-team", "configmaps", config("none")).await,
+    fixture.create(&alice(), "c-team", "configmaps", config("default")).await.unwrap();
+    assert_rejected(
+        fixture.create(&alice(), "c-team", "configmaps", config("none")).await,
         "namespaces \"none\" not found",
     );
-    refused(
-        world.create(&alice(), "c-team", "configmaps", config("ending")).await,
+    assert_rejected(
+        fixture.create(&alice(), "c-team", "configmaps", config("ending")).await,
         "configmaps \"x\" is forbidden: unable to create new content in namespace ending because it is being terminated",
     );
     let default = json!({"metadata": {"name": "default"}});
     let user = alice();
     let delete =
-        || world.run(&user, "c-team", "namespaces", Operation::Delete, Some(&default), None);
-    refused(
+        || fixture.run(&user, "c-team", "namespaces", Operation::Delete, Some(&default), None);
+    assert_rejected(
         delete().await,
         "namespaces \"default\" is forbidden: this namespace may not be deleted",
     );
-    world.put(
+    fixture.put(
         "c-team",
         "customresources",
         json!({
@@ -512,14 +531,14 @@ async fn namespaces() {
 
 #[tokio::test]
 async fn exports_and_schemas() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let gr = "apiexports.apis.kcp.io";
     let export = |spec: Value| json!({"metadata": {"name": "e"}, "spec": spec});
     let good = json!({
         "resources": [{"name": "pods", "group": "", "schema": "v1.pods.core", "storage": {"crd": {}}}],
         "permissionClaims": [{"resource": "secrets"}, {"group": "apis.kcp.io", "resource": "apibindings"}],
     });
-    world.create(&alice(), "c-team", gr, export(good)).await.unwrap();
+    fixture.create(&alice(), "c-team", gr, export(good)).await.unwrap();
     let prefix = "apiexports.apis.kcp.io \"e\" is forbidden: ";
     for (spec, want) in [
         (
@@ -532,15 +551,18 @@ async fn exports_and_schemas() {
             "spec.resources[0].schema: Invalid value: \"v1.b.g.dev\": must end in .a.g.dev",
         ),
     ] {
-        refused(
-            world.create(&alice(), "c-team", gr, export(spec)).await,
+        assert_rejected(
+            fixture.create(&alice(), "c-team", gr, export(spec)).await,
             &format!("{prefix}{want}"),
         );
     }
 
     let gr = "apiresourceschemas.apis.kcp.io";
     for text in crate::assets::ROOT_SCHEMAS {
-        world.create(&master(), "root", gr, Value::Object(crate::assets::one(text))).await.unwrap();
+        fixture
+            .create(&master(), "root", gr, Value::Object(crate::assets::parse_object(text)))
+            .await
+            .unwrap();
     }
     let schema = |name: &str, group: &str, properties: Value| {
         json!({"metadata": {"name": name}, "spec": {
@@ -549,15 +571,15 @@ async fn exports_and_schemas() {
             "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"type": "object", "properties": properties}}],
         }})
     };
-    let made = world
+    let created = fixture
         .create(&alice(), "c-team", gr, schema("v1.widgets.g.dev", "g.dev", json!({})))
         .await
         .unwrap();
-    world
+    fixture
         .create(&alice(), "c-team", gr, schema("v1.widgets.apps", "apps", json!({})))
         .await
         .unwrap();
-    world.create(&alice(), "c-team", gr, schema("v1.widgets.core", "", json!({}))).await.unwrap();
+    fixture.create(&alice(), "c-team", gr, schema("v1.widgets.core", "", json!({}))).await.unwrap();
     for (name, group, properties, want) in [
         (
             "v1.widget.g.dev",
@@ -581,21 +603,21 @@ async fn exports_and_schemas() {
         ),
     ] {
         let prefix = format!("apiresourceschemas.apis.kcp.io {name:?} is forbidden: ");
-        refused(
-            world.create(&alice(), "c-team", gr, schema(name, group, properties)).await,
+        assert_rejected(
+            fixture.create(&alice(), "c-team", gr, schema(name, group, properties)).await,
             &format!("{prefix}{want}"),
         );
     }
     let changed = schema("v1.widgets.g.dev", "g.dev", json!({"x": {"type": "string"}}));
-    refused(
-        world.update(&alice(), "c-team", gr, &made, changed).await,
+    assert_rejected(
+        fixture.update(&alice(), "c-team", gr, &created, changed).await,
         "apiresourceschemas.apis.kcp.io \"v1.widgets.g.dev\" is forbidden: [spec: Invalid value: is immutable]",
     );
 }
 
 #[tokio::test]
 async fn trusted_metadata() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let admin = User::new("kcp-admin", &[AUTHENTICATED, "system:kcp:admin"]);
     let old = json!({"metadata": {"name": "cluster", "annotations": {names::PATH: "root:acme"},
         "finalizers": [names::LOGICAL_CLUSTER_DELETION_FINALIZER, names::TERMINATORS_FINALIZER]}, "status": {"phase": "Ready"}});
@@ -612,25 +634,26 @@ async fn trusted_metadata() {
     ] {
         for (user, allowed) in [(alice(), by_alice), (admin.clone(), by_admin), (master(), true)] {
             let gr = "logicalclusters.core.kcp.io";
-            let got = world.update(&user, "c-acme", gr, &old, annotated(key, value)).await;
+            let got = fixture.update(&user, "c-acme", gr, &old, annotated(key, value)).await;
             assert_eq!(got.is_ok(), allowed, "{} {key}: {got:?}", user.name);
         }
     }
     let unlimited = annotated(names::MAX_TOTAL_OBJECTS, "1k");
     let gr = "logicalclusters.core.kcp.io";
-    let refused = world.update(&master(), "c-acme", gr, &old, unlimited).await;
-    assert!(refused.expect_err("no number").contains("must be a whole number"));
-    // A PUT without finalizers does not remove the server's, nor does it while the object is
-    // deleted.
+    let rejected = fixture.update(&master(), "c-acme", gr, &old, unlimited).await;
+    assert!(rejected.expect_err("the limit is not a number").contains("must be a whole number"));
+    // A PUT without finalizers does not remove the server's finalizers, even if the object is
+    // terminating.
     let mut deleted = old.clone();
     deleted["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into();
     for old in [&old, &deleted] {
         let mut new = old.clone();
         new["metadata"]["finalizers"] = json!([]);
-        let kept = world.update(&alice(), "c-acme", "logicalclusters.core.kcp.io", old, new).await;
-        assert_eq!(kept.unwrap()["metadata"]["finalizers"].as_array().unwrap().len(), 2);
+        let updated =
+            fixture.update(&alice(), "c-acme", "logicalclusters.core.kcp.io", old, new).await;
+        assert_eq!(updated.unwrap()["metadata"]["finalizers"].as_array().unwrap().len(), 2);
     }
-    // As in a manifest that was exported.
+    // A manifest exported from an existing object includes the server's metadata.
     let exported = json!({
         "metadata": {
             "name": "w", "finalizers": [names::WORKSPACE_FINALIZER],
@@ -638,15 +661,15 @@ async fn trusted_metadata() {
         },
         "spec": {},
     });
-    let made = world.create(&alice(), "c-acme", WORKSPACES, exported).await.unwrap();
-    let annotations = &made["metadata"]["annotations"];
+    let created = fixture.create(&alice(), "c-acme", WORKSPACES, exported).await.unwrap();
+    let annotations = &created["metadata"]["annotations"];
     assert_eq!(
         (&annotations[names::WORKSPACE_CLUSTER], &annotations["a"]),
         (&Value::Null, &json!("b"))
     );
-    assert_eq!(made["metadata"]["finalizers"], Value::Null);
-    let mut changed = made.clone();
+    assert_eq!(created["metadata"]["finalizers"], Value::Null);
+    let mut changed = created.clone();
     changed["metadata"]["annotations"][names::WORKSPACE_CLUSTER] = "root".into();
-    let kept = world.update(&alice(), "c-acme", WORKSPACES, &made, changed).await.unwrap();
-    assert_eq!(kept["metadata"]["annotations"].get(names::WORKSPACE_CLUSTER), None);
+    let updated = fixture.update(&alice(), "c-acme", WORKSPACES, &created, changed).await.unwrap();
+    assert_eq!(updated["metadata"]["annotations"].get(names::WORKSPACE_CLUSTER), None);
 }

@@ -1,4 +1,4 @@
-//! Enforces the table of what the server trusts (`crate::trusted`) on every write.
+//! Enforces the rules for trusted metadata (`crate::trusted`) on every write.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
@@ -11,71 +11,72 @@ use fp_object::status::Status;
 use super::errors::forbidden;
 use super::logicalcluster;
 use crate::names::groups;
-use crate::trusted::{Key, RULES, Rule, Source, Writer};
+use crate::trusted::{Privilege, RULES, Rule, TrustedKey, ValueSource};
 
-pub struct Trusted;
+pub struct TrustedMetadata;
 
-/// The highest level that the user has in a cluster.
-fn level(user: &User, cluster: &ClusterName) -> Writer {
+/// Returns the user's highest privilege in a cluster.
+fn privilege(user: &User, cluster: &ClusterName) -> Privilege {
     if logicalcluster::is_privileged(user, cluster) {
-        Writer::Server
+        Privilege::Server
     } else if effective::in_group(user, cluster, groups::ADMIN) {
-        Writer::Administrators
+        Privilege::Administrators
     } else {
-        Writer::Anyone
+        Privilege::Anyone
     }
 }
 
-/// The rules that a write breaks.
-fn broken(attributes: &Attributes<'_>, object: &Object) -> Vec<&'static Rule> {
+/// Returns the rules that a write violates.
+fn violated_rules(attributes: &Attributes<'_>, object: &Object) -> Vec<&'static Rule> {
     let gr = &attributes.info.gr;
     let changed = RULES.iter().filter(|rule| {
-        rule.is_for(&gr.group, &gr.resource)
-            && rule.writer(attributes.old) > Writer::Anyone
+        rule.applies_to(&gr.group, &gr.resource)
+            && rule.required_privilege(attributes.old) > Privilege::Anyone
             && rule.is_changed(attributes.old, object)
     });
     let changed: Vec<&Rule> = changed.collect();
     if changed.is_empty() {
         return changed;
     }
-    let level = level(attributes.user, attributes.cluster);
-    changed.into_iter().filter(|rule| rule.writer(attributes.old) > level).collect()
+    let privilege = privilege(attributes.user, attributes.cluster);
+    changed.into_iter().filter(|rule| rule.required_privilege(attributes.old) > privilege).collect()
 }
 
-fn drop_key(object: &mut Object, key: Key) {
+fn drop_key(object: &mut Object, key: TrustedKey) {
     match key {
-        Key::Annotation(name) => {
+        TrustedKey::Annotation(name) => {
             object.remove_at(&["metadata", "annotations", name]);
         }
-        Key::Label(name) => {
+        TrustedKey::Label(name) => {
             object.remove_at(&["metadata", "labels", name]);
         }
-        Key::Labels(prefix) => {
+        TrustedKey::Labels(prefix) => {
             object.map_mut(&["metadata", "labels"]).retain(|name, _| !name.starts_with(prefix));
         }
-        Key::Finalizer(name) => object.remove_finalizer(name),
-        // What a new object says there is an error of its author.
-        Key::Finalizers | Key::Field(_) => {}
+        TrustedKey::Finalizer(name) => object.remove_finalizer(name),
+        // Setting these on a new object is an error, which `validate` reports.
+        TrustedKey::Finalizers | TrustedKey::Field(_) => {}
     }
 }
 
 #[async_trait]
-impl Plugin for Trusted {
+impl Plugin for TrustedMetadata {
     fn name(&self) -> &'static str {
         crate::trusted::PLUGIN
     }
 
-    /// Metadata of the server is dropped from new objects, like `uid`: manifests are often exported
-    /// from an object that exists. An existing object keeps finalizers that a PUT leaves out.
+    /// Drops server-owned metadata from new objects, as is done for `uid`, because manifests are
+    /// often exported from existing objects. On an update, restores the finalizers that a PUT
+    /// omits.
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
-        for rule in broken(attributes, object) {
+        for rule in violated_rules(attributes, object) {
             match (attributes.old, rule.key) {
                 (None, key) => drop_key(object, key),
-                (Some(old), Key::Finalizer(name)) if old.finalizers().contains(&name) => {
+                (Some(old), TrustedKey::Finalizer(name)) if old.finalizers().contains(&name) => {
                     object.add_finalizer(name);
                 }
-                (Some(old), Key::Annotation(name))
-                    if matches!(rule.source, Source::Kept | Source::Creation) =>
+                (Some(old), TrustedKey::Annotation(name))
+                    if matches!(rule.source, ValueSource::Preserved | ValueSource::Creation) =>
                 {
                     match old.annotation(name) {
                         Some(value) => object.set_annotation(name, value),
@@ -96,10 +97,12 @@ impl Plugin for Trusted {
         let Some(object) = object.filter(|_| attributes.operation != Operation::Delete) else {
             return Ok(());
         };
-        let Some(rule) = broken(attributes, object).into_iter().next() else { return Ok(()) };
-        let who = match rule.writer(attributes.old) {
-            Writer::Administrators => "members of system:kcp:admin",
-            Writer::Server | Writer::Anyone => "the server",
+        let Some(rule) = violated_rules(attributes, object).into_iter().next() else {
+            return Ok(());
+        };
+        let who = match rule.required_privilege(attributes.old) {
+            Privilege::Administrators => "members of system:kcp:admin",
+            Privilege::Server | Privilege::Anyone => "the server",
         };
         Err(forbidden(attributes, Some(object), format!("{} can only be set by {who}", rule.key)))
     }

@@ -1,4 +1,5 @@
-//! A Workspace: who owns it, the groups it requires, and what of it nobody but the server sets.
+//! Admission for Workspaces. Records the owner and required groups, and protects the fields that
+//! only the server may set.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
@@ -7,23 +8,23 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 
+use super::context::PluginContext;
 use super::errors::{NO_LOGICAL_CLUSTER, forbidden};
-use super::readers::Readers;
 use crate::api::{self, MountRef, Phase, UserInfo, WorkspaceSpec};
 use crate::names::{self, group};
 
-pub struct Workspace(pub Readers);
+pub struct Workspace(pub PluginContext);
 
 impl Workspace {
-    /// The groups that the parent requires; its children require them too.
+    /// Returns the parent's required groups, which its children inherit.
     fn required_groups(
         &self,
         attributes: &Attributes<'_>,
         object: &Object,
     ) -> Result<Option<String>, Status> {
-        let facts = self.0.clusters.get(attributes.cluster);
-        let facts = facts.ok_or_else(|| forbidden(attributes, Some(object), NO_LOGICAL_CLUSTER))?;
-        Ok(facts.required_groups.as_deref().map(str::to_owned))
+        let info = self.0.clusters.get(attributes.cluster);
+        let info = info.ok_or_else(|| forbidden(attributes, Some(object), NO_LOGICAL_CLUSTER))?;
+        Ok(info.required_groups.as_deref().map(str::to_owned))
     }
 }
 
@@ -38,17 +39,17 @@ impl Plugin for Workspace {
         {
             return Ok(());
         }
-        // Both are immutable once they are set, and an empty text counts as set.
+        // Both fields are immutable once set, and an empty string counts as set.
         for field in ["cluster", "URL"] {
             if object.text(&["spec", field]) == Some("") {
                 object.remove_at(&["spec", field]);
             }
         }
-        let master = attributes.user.is_master();
-        if !master {
+        let is_master = attributes.user.is_master();
+        if !is_master {
             object.set_annotation(names::OWNER, &UserInfo::of(attributes.user).to_json());
         }
-        if !master || object.annotation(names::REQUIRED_GROUPS).is_none() {
+        if !is_master || object.annotation(names::REQUIRED_GROUPS).is_none() {
             match self.required_groups(attributes, object)? {
                 Some(groups) => object.set_annotation(names::REQUIRED_GROUPS, &groups),
                 None => {
@@ -67,31 +68,31 @@ impl Plugin for Workspace {
         let Some(object) = object.filter(|_| attributes.is(group::TENANCY, "workspaces")) else {
             return Ok(());
         };
-        let refused = match (attributes.operation, attributes.old) {
-            (Operation::Create, _) => match refused_create(attributes, object) {
+        let error = match (attributes.operation, attributes.old) {
+            (Operation::Create, _) => match validate_create(attributes, object) {
                 None if !attributes.user.is_master() => {
-                    let wanted = self.required_groups(attributes, object)?.unwrap_or_default();
+                    let expected = self.required_groups(attributes, object)?.unwrap_or_default();
                     let got = object.annotation(names::REQUIRED_GROUPS).unwrap_or("");
-                    (got != wanted).then(|| {
+                    (got != expected).then(|| {
                         format!(
-                            "missing required groups annotation {}={wanted}",
+                            "missing required groups annotation {}={expected}",
                             names::REQUIRED_GROUPS
                         )
                     })
                 }
-                refused => refused,
+                error => error,
             },
-            (Operation::Update, Some(old)) => refused_update(attributes, old, object),
+            (Operation::Update, Some(old)) => validate_update(attributes, old, object),
             _ => None,
         };
-        refused.map_or(Ok(()), |why| Err(forbidden(attributes, Some(object), why)))
+        error.map_or(Ok(()), |message| Err(forbidden(attributes, Some(object), message)))
     }
 }
 
-fn refused_create(attributes: &Attributes<'_>, object: &Object) -> Option<String> {
-    let spec: WorkspaceSpec = api::part(object, "spec");
-    let master = attributes.user.is_master();
-    if !master {
+fn validate_create(attributes: &Attributes<'_>, object: &Object) -> Option<String> {
+    let spec: WorkspaceSpec = api::parse_field(object, "spec");
+    let is_master = attributes.user.is_master();
+    if !is_master {
         if !spec.cluster.is_empty() {
             return Some("spec.Cluster can only be set by system privileged users".into());
         }
@@ -111,20 +112,20 @@ fn refused_create(attributes: &Attributes<'_>, object: &Object) -> Option<String
             return Some(format!("spec.mount.{name} must be set"));
         }
     }
-    (!master && spec.kind.is_some())
+    (!is_master && spec.kind.is_some())
         .then(|| "spec.type cannot be set for mounted workspaces".into())
 }
 
-fn refused_update(
+fn validate_update(
     attributes: &Attributes<'_>,
     old_object: &Object,
     object: &Object,
 ) -> Option<String> {
     let (old, new): (WorkspaceSpec, WorkspaceSpec) =
-        (api::part(old_object, "spec"), api::part(object, "spec"));
-    let master = attributes.user.is_master();
+        (api::parse_field(old_object, "spec"), api::parse_field(object, "spec"));
+    let is_master = attributes.user.is_master();
     if let Some(mount) = &old.mount {
-        return refused_mount_update(&mount.reference, &old, &new, master);
+        return validate_mount_update(&mount.reference, &old, &new, is_master);
     }
     if new.mount.is_some() {
         return Some("spec.mount is immutable".into());
@@ -132,10 +133,10 @@ fn refused_update(
     if !old.cluster.is_empty() && new.cluster.is_empty() {
         return Some("spec.cluster cannot be unset".into());
     }
-    if old.cluster != new.cluster && !master {
+    if old.cluster != new.cluster && !is_master {
         return Some("spec.cluster can only be changed by system privileged users".into());
     }
-    if old.url != new.url && !master {
+    if old.url != new.url && !is_master {
         return Some("spec.URL can only be changed by system privileged users".into());
     }
     if old.kind != new.kind {
@@ -153,25 +154,25 @@ fn refused_update(
     None
 }
 
-fn refused_mount_update(
+fn validate_mount_update(
     mount: &MountRef,
     old: &WorkspaceSpec,
     new: &WorkspaceSpec,
-    master: bool,
+    is_master: bool,
 ) -> Option<String> {
-    let now = new.mount.as_ref().map(|m| m.reference.clone()).unwrap_or_default();
+    let new_mount = new.mount.as_ref().map(|m| m.reference.clone()).unwrap_or_default();
     for (name, before, after) in [
-        ("kind", &mount.kind, &now.kind),
-        ("name", &mount.name, &now.name),
-        ("namespace", &mount.namespace, &now.namespace),
-        ("apiVersion", &mount.api_version, &now.api_version),
+        ("kind", &mount.kind, &new_mount.kind),
+        ("name", &mount.name, &new_mount.name),
+        ("namespace", &mount.namespace, &new_mount.namespace),
+        ("apiVersion", &mount.api_version, &new_mount.api_version),
     ] {
         if before != after {
             return Some(format!("spec.mount.{name} is immutable"));
         }
     }
-    if !master && new.kind.is_some() {
+    if !is_master && new.kind.is_some() {
         return Some("spec.type cannot be set for mounted workspaces".into());
     }
-    (!master && old.kind != new.kind).then(|| "spec.type is immutable".into())
+    (!is_master && old.kind != new.kind).then(|| "spec.type is immutable".into())
 }

@@ -1,4 +1,4 @@
-//! CRDs as the tiers keep them, and the compiled definitions, shared by content.
+//! Stored CRDs, and a cache that shares their compiled form between identical definitions.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -9,18 +9,18 @@ use fp_informer::Entry;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, json};
 use fp_schema::crd::from_crd;
-use fp_schema::{Convert, ResourceInfo, resource};
+use fp_schema::{Converter, ResourceInfo, resource};
 use sha2::{Digest, Sha256};
 
 use crate::names::{self, group};
 
-/// The tier that a definition is wanted for.
+/// The tier for which a definition is compiled.
 #[derive(Clone, Copy)]
 pub enum Origin<'a> {
     System {
         name: &'a Arc<str>,
     },
-    /// `terminating`: the binding that brings it is being deleted.
+    /// `terminating` is true if the binding that provides the definition is being deleted.
     Bound {
         name: &'a Arc<str>,
         schema_name: &'a Arc<str>,
@@ -40,19 +40,19 @@ impl Origin<'_> {
         }
     }
 
-    fn of_resource(self) -> resource::Origin {
+    fn to_resource_origin(self) -> resource::Origin {
         match self {
             Self::System { name } => resource::Origin::System { name: name.clone() },
             Self::Bound { name, schema_name, .. } => {
                 resource::Origin::Bound { name: name.clone(), schema_name: schema_name.clone() }
             }
-            // Without the uid, workspaces that install the same CRD share its definition.
+            // Omit the UID, so that workspaces that install the same CRD can share its definition.
             Self::Local { name } => resource::Origin::Crd { name: name.clone(), uid: "".into() },
         }
     }
 
-    /// What distinguishes definitions made of the same CRD content.
-    fn text(self) -> String {
+    /// Returns a string that distinguishes definitions compiled from the same CRD content.
+    fn discriminator(self) -> String {
         match self {
             Self::System { name } => format!("system {name}"),
             Self::Bound { name, identity, terminating, .. } => {
@@ -65,7 +65,8 @@ impl Origin<'_> {
 
 /// A stored CRD.
 pub struct Definition {
-    /// Parsed only if no other cluster has the same definition: schemas are large.
+    /// The raw CRD. Schemas are large, so it is only parsed if no other cluster has the same
+    /// definition.
     json: Bytes,
     content: [u8; 32],
     established: bool,
@@ -73,9 +74,9 @@ pub struct Definition {
 }
 
 impl Definition {
-    pub const FROM: &[&[&str]] = &[&["metadata", "annotations"], &["spec", "names"], &["status"]];
+    pub const FIELDS: &[&[&str]] = &[&["metadata", "annotations"], &["spec", "names"], &["status"]];
 
-    /// `crd` has what [`Definition::FROM`] names of the entry.
+    /// `crd` must contain the entry's [`Definition::FIELDS`].
     pub fn read(entry: &Entry, crd: &Object) -> Self {
         let mut hash = Sha256::new();
         hash.update(json::member_slice(&entry.json, "spec").unwrap_or(&entry.json));
@@ -86,90 +87,90 @@ impl Definition {
             hash.update([0]);
             hash.update(part.map(Value::to_string).unwrap_or_default());
         }
-        let terminating = entry.deleting || condition(crd, "Terminating");
+        let terminating = entry.deleting || is_condition_true(crd, "Terminating");
         Self {
             json: entry.json.clone(),
             content: hash.finalize().into(),
-            established: condition(crd, "Established"),
+            established: is_condition_true(crd, "Established"),
             terminating,
         }
     }
 }
 
-fn condition(crd: &Object, kind: &str) -> bool {
+fn is_condition_true(crd: &Object, kind: &str) -> bool {
     let list = crd.at(&["status", "conditions"]).and_then(Value::as_array);
     list.into_iter().flatten().any(|c| c["type"] == kind && c["status"] == "True")
 }
 
-/// Equal for definitions with the same content.
-pub type Key = [u8; 32];
+/// A hash that is equal for identical definitions.
+pub type DefinitionKey = [u8; 32];
 
-/// The compiled definitions that someone holds.
+/// A cache of the compiled definitions that are in use.
 pub struct Definitions {
-    shared: HashMap<Key, Weak<ResourceInfo>>,
-    /// When `shared` has grown to this, the dead ones are removed.
+    shared: HashMap<DefinitionKey, Weak<ResourceInfo>>,
+    /// The size of `shared` above which dead entries are removed.
     sweep_at: usize,
 }
 
-const SWEEP_FIRST: usize = 256;
+const SWEEP_THRESHOLD_MIN: usize = 256;
 
 impl Definitions {
     pub fn new() -> Self {
-        Self { shared: HashMap::new(), sweep_at: SWEEP_FIRST }
+        Self { shared: HashMap::new(), sweep_at: SWEEP_THRESHOLD_MIN }
     }
 
-    /// The definition, or `None` when the CRD is not established (or, stored by a foreign writer,
-    /// cannot be served: that is logged).
-    pub fn info(
+    /// Returns the compiled definition, or `None` if the CRD is not established. An invalid CRD,
+    /// which only another program can have stored, is logged and also returns `None`.
+    pub fn get_or_compile(
         &mut self,
         definition: &Definition,
         origin: Origin<'_>,
     ) -> Option<Arc<ResourceInfo>> {
         let key = definition.key(origin)?;
-        if let Some(known) = self.find(&key) {
-            return Some(known);
+        if let Some(cached) = self.find(&key) {
+            return Some(cached);
         }
         let info = Arc::new(definition.compile(origin)?);
-        self.keep(key, &info);
+        self.insert(key, &info);
         Some(info)
     }
 
-    pub fn find(&self, key: &Key) -> Option<Arc<ResourceInfo>> {
+    pub fn find(&self, key: &DefinitionKey) -> Option<Arc<ResourceInfo>> {
         self.shared.get(key).and_then(Weak::upgrade)
     }
 
-    /// Shares a definition for as long as someone holds it.
-    pub fn keep(&mut self, key: Key, info: &Arc<ResourceInfo>) {
+    /// Caches a definition for as long as it is in use.
+    pub fn insert(&mut self, key: DefinitionKey, info: &Arc<ResourceInfo>) {
         self.shared.insert(key, Arc::downgrade(info));
         if self.shared.len() > self.sweep_at {
             self.shared.retain(|_, weak| weak.strong_count() > 0);
-            self.sweep_at = (self.shared.len() * 2).max(SWEEP_FIRST);
+            self.sweep_at = (self.shared.len() * 2).max(SWEEP_THRESHOLD_MIN);
         }
     }
 }
 
 impl Definition {
-    /// What definitions are shared by, if the CRD is established.
-    pub fn key(&self, origin: Origin<'_>) -> Option<Key> {
+    /// Returns the cache key, or `None` if the CRD is not established.
+    pub fn key(&self, origin: Origin<'_>) -> Option<DefinitionKey> {
         if !self.established {
             return None;
         }
         let mut hash = Sha256::new();
         hash.update(self.content);
         hash.update([u8::from(self.terminating)]);
-        hash.update(origin.text());
+        hash.update(origin.discriminator());
         Some(hash.finalize().into())
     }
 
-    /// Takes long for a large CRD.
+    /// Compiles the definition. This is slow for a large CRD.
     pub fn compile(&self, origin: Origin<'_>) -> Option<ResourceInfo> {
         let stored = json::decode_stored(&self.json);
         let mut crd = stored.expect("the JSON of an entry is an object");
         if matches!(origin, Origin::Bound { terminating: true, .. }) {
-            // A binding under deletion makes its CRDs look as if they were, too.
+            // The CRDs of a terminating binding are treated as terminating too.
             crd.set_meta("deletionTimestamp", "");
         }
-        let mut info = match from_crd(&crd, origin.segment(), origin.of_resource()) {
+        let mut info = match from_crd(&crd, origin.segment(), origin.to_resource_origin()) {
             Ok(info) => info,
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
@@ -182,7 +183,8 @@ impl Definition {
             }
         };
         if matches!(origin, Origin::System { .. }) && &*info.gr.group == group::APIS {
-            info.convert = crate::conversion::of(&info.gr.resource).map(Convert::Function);
+            info.convert =
+                crate::conversion::for_resource(&info.gr.resource).map(Converter::Function);
         }
         Some(info)
     }

@@ -7,32 +7,35 @@ use fp_base::Gr;
 use fp_schema::ResourceInfo;
 use parking_lot::Mutex;
 
-use super::view::{Served, View};
+use super::view::{ResourceView, ServedResources};
 
-/// A cluster's own established CRDs. There may be thousands, so no change looks at all of them.
+/// A cluster's own established CRDs. There may be thousands, so updates never iterate over all of
+/// them.
 #[derive(Default)]
-pub struct Local {
+pub struct LocalCrds {
     by_name: BTreeMap<Arc<str>, Arc<ResourceInfo>>,
-    /// The names of the CRDs that define a resource: only in `system:bound-crds` several.
+    /// The names of the CRDs that define each resource. Only `system:bound-crds` can have more than
+    /// one.
     names: HashMap<Gr, BTreeSet<Arc<str>>>,
-    listed: Listed,
+    discovery_cache: DiscoveryCache,
 }
 
-/// What discovery shows of these CRDs and of the view of the other tiers, once someone has asked.
-pub type Listed = Arc<Mutex<Option<(Arc<View>, Arc<Served>)>>>;
+/// The lazily computed discovery list for these CRDs, with the view of the other tiers that it was
+/// built from.
+pub type DiscoveryCache = Arc<Mutex<Option<(Arc<ResourceView>, Arc<ServedResources>)>>>;
 
-impl Local {
+impl LocalCrds {
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
     }
 
-    /// Sets or removes a CRD, and returns the one that had its name.
+    /// Sets or removes a CRD, and returns the previous one with that name.
     pub fn set(
         &mut self,
         name: &Arc<str>,
         info: Option<Arc<ResourceInfo>>,
     ) -> Option<Arc<ResourceInfo>> {
-        self.listed = Listed::default();
+        self.discovery_cache = DiscoveryCache::default();
         let old = self.by_name.remove(name);
         if let Some(old) = &old
             && let Some(names) = self.names.get_mut(&old.gr)
@@ -54,13 +57,13 @@ impl Local {
         self.by_name.get(names.first()?)
     }
 
-    /// All of them, by name.
+    /// Returns all resources, sorted by CRD name.
     pub fn infos(&self) -> Vec<Arc<ResourceInfo>> {
         self.by_name.values().cloned().collect()
     }
 
-    /// The memo of what discovery shows. A change begins a new one.
-    pub fn listed(&self) -> &Listed {
-        &self.listed
+    /// Returns the discovery cache, which is replaced on every change.
+    pub fn discovery_cache(&self) -> &DiscoveryCache {
+        &self.discovery_cache
     }
 }

@@ -1,4 +1,4 @@
-//! Tiers fed with CRDs and bindings, and what they answer.
+//! Tests resource resolution with various CRDs and bindings.
 
 use std::collections::HashSet;
 
@@ -34,18 +34,24 @@ fn tiers() -> Tiers {
     Tiers::new(["configmaps", "secrets", "roles.rbac.authorization.k8s.io"].map(builtin).to_vec())
 }
 
-fn crd(tiers: &Tiers, at: &str, name: &str, gr: &str, established: bool) {
+fn crd(tiers: &Tiers, cluster_name: &str, name: &str, gr: &str, established: bool) {
     let object = json!({
         "metadata": {"name": name},
         "spec": definition(gr),
         "status": {"conditions": [{"type": "Established", "status": if established { "True" } else { "False" }}]},
     });
-    let key = key(at, "", name);
+    let key = key(cluster_name, "", name);
     tiers.apply_crd(&key, Some(&entry(&key, object)));
 }
 
-/// `resources`: `resource.group uid identity`.
-fn binding(tiers: &Tiers, at: &str, name: &str, deleting: bool, resources: &[(&str, &str, &str)]) {
+/// Adds a binding. Each resource is given as `(resource.group, uid, identity)`.
+fn binding(
+    tiers: &Tiers,
+    cluster_name: &str,
+    name: &str,
+    deleting: bool,
+    resources: &[(&str, &str, &str)],
+) {
     let bound = |(gr, uid, identity): &(&str, &str, &str)| {
         let (resource, group) = gr.split_once('.').unwrap_or((gr, ""));
         json!({
@@ -54,13 +60,13 @@ fn binding(tiers: &Tiers, at: &str, name: &str, deleting: bool, resources: &[(&s
         })
     };
     let mut object = json!({
-        "metadata": {"name": name, "annotations": {names::CLUSTER: at}},
+        "metadata": {"name": name, "annotations": {names::CLUSTER: cluster_name}},
         "status": {"boundResources": resources.iter().map(bound).collect::<Value>()},
     });
     if deleting {
         object["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into();
     }
-    let key = key(at, "", name);
+    let key = key(cluster_name, "", name);
     tiers.apply_binding(&key, Some(&entry(&key, object)));
 }
 
@@ -68,14 +74,14 @@ fn scope(name: &str) -> ClusterScope {
     if name == "*" { ClusterScope::All } else { ClusterScope::One(cluster(name)) }
 }
 
-fn resolve(tiers: &Tiers, at: &str, asked: &str, partial: bool) -> String {
+fn resolve(tiers: &Tiers, cluster_name: &str, requested: &str, partial: bool) -> String {
     let (gr, identity) =
-        asked.split_once(':').map_or((asked, None), |(gr, identity)| (gr, Some(identity)));
+        requested.split_once(':').map_or((requested, None), |(gr, identity)| (gr, Some(identity)));
     let (resource, group) = gr.split_once('.').unwrap_or((gr, ""));
-    match tiers.resolve(&scope(at), group, resource, identity, partial) {
-        Resolved::Unknown => "unknown".into(),
-        Resolved::Unavailable(why) => why,
-        Resolved::Found(info) => {
+    match tiers.resolve(&scope(cluster_name), group, resource, identity, partial) {
+        Resolution::Unknown => "unknown".into(),
+        Resolution::Unavailable(message) => message,
+        Resolution::Found(info) => {
             let origin = match &info.origin {
                 From::Builtin => "builtin",
                 From::System { .. } => "system",
@@ -91,13 +97,13 @@ fn resolve(tiers: &Tiers, at: &str, asked: &str, partial: bool) -> String {
     }
 }
 
-fn view(tiers: &Tiers, name: &str) -> Arc<View> {
+fn view(tiers: &Tiers, name: &str) -> Arc<ResourceView> {
     let state = tiers.state.read();
     state.view(state.clusters.get(&cluster(name)))
 }
 
-fn served(tiers: &Tiers, at: &str) -> String {
-    tiers.list(&scope(at)).iter().map(|i| i.gr.to_string()).collect::<Vec<_>>().join(" ")
+fn served(tiers: &Tiers, cluster_name: &str) -> String {
+    tiers.list(&scope(cluster_name)).iter().map(|i| i.gr.to_string()).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -125,7 +131,7 @@ fn tiers_in_order() {
     crd(&tiers, "one", "broken.example.dev", "broken.example.dev", true);
     crd(&tiers, "one", "roles.rbac.authorization.k8s.io", "roles.rbac.authorization.k8s.io", true);
     binding(&tiers, "two", "core", false, &[("configmaps", "uid2", OTHER)]);
-    for (at, asked, want) in [
+    for (cluster_name, requested, want) in [
         ("one", "logicalclusters.core.kcp.io", "system"),
         ("*", "logicalclusters.core.kcp.io", "system"),
         ("one", "gadgets.example.dev", "bound8b12"),
@@ -140,7 +146,11 @@ fn tiers_in_order() {
         ("*", "configmaps", "builtin"),
         ("*", "gadgets.example.dev", "unknown"),
     ] {
-        assert_eq!(resolve(&tiers, at, asked, false), want, "{at} {asked}");
+        assert_eq!(
+            resolve(&tiers, cluster_name, requested, false),
+            want,
+            "{cluster_name} {requested}"
+        );
     }
     assert_eq!(
         served(&tiers, "one"),
@@ -163,19 +173,23 @@ fn identities_and_partial() {
     crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
     crd(&tiers, "three", "shirts.example.dev", "shirts.example.dev", true);
     binding(&tiers, "one", "b", false, &[("gadgets.example.dev", "uid1", IDENTITY)]);
-    let asked = |identity: &str| format!("gadgets.example.dev:{identity}");
-    for (at, asked, partial, want) in [
-        ("*", asked(IDENTITY), false, "bound8b12"),
-        ("*", asked(OTHER), false, "unknown"),
-        ("*", asked("short"), false, "unknown"),
-        ("one", asked(IDENTITY), false, "bound8b12"),
-        ("one", asked(OTHER), false, "unknown"),
+    let requested = |identity: &str| format!("gadgets.example.dev:{identity}");
+    for (cluster_name, requested, partial, want) in [
+        ("*", requested(IDENTITY), false, "bound8b12"),
+        ("*", requested(OTHER), false, "unknown"),
+        ("*", requested("short"), false, "unknown"),
+        ("one", requested(IDENTITY), false, "bound8b12"),
+        ("one", requested(OTHER), false, "unknown"),
         ("three", format!("shirts.example.dev:{IDENTITY}"), false, "unknown"),
         ("*", "gadgets.example.dev".into(), true, "bound8b12"),
         ("*", "shirts.example.dev".into(), true, "local"),
         ("*", "nothing.example.dev".into(), true, "unknown"),
     ] {
-        assert_eq!(resolve(&tiers, at, &asked, partial), want, "{at} {asked}");
+        assert_eq!(
+            resolve(&tiers, cluster_name, &requested, partial),
+            want,
+            "{cluster_name} {requested}"
+        );
     }
 }
 
@@ -206,7 +220,7 @@ fn deletion() {
     assert_eq!(state.views.sizes(), (0, 0));
 }
 
-/// A workspace costs an entry; what it serves is one allocation for all that serve the same.
+/// Workspaces with the same bindings share a single view.
 #[test]
 fn sharing() {
     let tiers = tiers();
@@ -229,7 +243,7 @@ fn sharing() {
     assert_eq!(tiers.fingerprint(&scope("two")), tiers.fingerprint(&scope("one")));
 }
 
-/// 1,000 workspaces that bind one API hold one compiled schema, and one table of what they serve.
+/// 1,000 workspaces that bind the same API share one compiled schema and one view.
 #[test]
 fn a_schema_is_compiled_once() {
     const N_WORKSPACES: usize = 1_000;
@@ -240,36 +254,36 @@ fn a_schema_is_compiled_once() {
         let resources = [("gadgets.example.dev", "uid1", IDENTITY)];
         binding(&tiers, name, &format!("binding-of-{name}"), false, &resources);
     }
-    let views: Vec<Arc<View>> = workspaces.iter().map(|name| view(&tiers, name)).collect();
+    let views: Vec<Arc<ResourceView>> = workspaces.iter().map(|name| view(&tiers, name)).collect();
     let schemas: Vec<_> = workspaces
         .iter()
         .map(|name| match tiers.resolve(&scope(name), "example.dev", "gadgets", None, false) {
-            Resolved::Found(info) => info.versions[0].schema.clone().expect("a schema"),
+            Resolution::Found(info) => info.versions[0].schema.clone().expect("a schema"),
             _ => panic!("{name} does not serve it"),
         })
         .collect();
-    let held: HashSet<_> = schemas.iter().map(Arc::as_ptr).collect();
-    let tables: HashSet<_> = views.iter().map(Arc::as_ptr).collect();
-    assert_eq!((schemas.len(), held.len(), tables.len()), (N_WORKSPACES, 1, 1));
-    // All hold the one info, so that what is compiled of it later is compiled once, too.
+    let distinct_schemas: HashSet<_> = schemas.iter().map(Arc::as_ptr).collect();
+    let distinct_views: HashSet<_> = views.iter().map(Arc::as_ptr).collect();
+    assert_eq!((schemas.len(), distinct_schemas.len(), distinct_views.len()), (N_WORKSPACES, 1, 1));
+    // They also share the `ResourceInfo`, so its lazily compiled parts are only compiled once.
     let infos = views.iter().flat_map(|view| view.served.infos.iter());
     let gadgets: Vec<_> = infos.filter(|info| &*info.gr.resource == "gadgets").collect();
     assert!(gadgets.len() == N_WORKSPACES && gadgets.iter().all(|i| Arc::ptr_eq(i, gadgets[0])));
 }
 
-/// Our own CRDs are served, and apis.kcp.io is converted between its versions.
+/// The embedded system CRDs are served, and `apis.kcp.io` is converted between its versions.
 #[test]
 fn system_crds_are_served() {
     let tiers = tiers();
     for text in crate::assets::SYSTEM_CRDS {
-        let mut crd = crate::assets::one(text);
-        let status = crate::bootstrap::established(&crd, "2026-01-02T03:04:05Z");
+        let mut crd = crate::assets::parse_object(text);
+        let status = crate::bootstrap::established_status(&crd, "2026-01-02T03:04:05Z");
         crd.insert("status".into(), status);
         let name = crd["metadata"]["name"].as_str().unwrap().to_owned();
         let key = key("system:system-crds", "", &name);
         tiers.apply_crd(&key, Some(&entry(&key, Value::Object(crd))));
     }
-    let shown = |i: &Arc<ResourceInfo>| {
+    let describe = |i: &Arc<ResourceInfo>| {
         let versions: Vec<&str> = i.versions.iter().map(|v| &*v.name).collect();
         format!("{} {} {}\n", i.gr, versions.join(","), i.convert.is_some())
     };
@@ -283,5 +297,5 @@ fn system_crds_are_served() {
         clustercachedresources.cache.kcp.io v1alpha1 false
         logicalclusters.core.kcp.io v1alpha1 false
     "#]]
-    .assert_eq(&tiers.list(&scope("one"))[3..].iter().map(shown).collect::<String>());
+    .assert_eq(&tiers.list(&scope("one"))[3..].iter().map(describe).collect::<String>());
 }

@@ -1,4 +1,5 @@
-//! What all clusters with the same bindings serve: every tier but their own CRDs.
+//! Views of the resources that a cluster serves, excluding its own CRDs. Clusters with the same
+//! bindings share a view.
 
 use std::collections::hash_map::{DefaultHasher, HashMap};
 use std::collections::{BTreeSet, HashSet};
@@ -9,16 +10,16 @@ use fp_base::{ClusterName, Gr, Identity, Segment};
 use fp_informer::Entry;
 use fp_object::json;
 use fp_schema::ResourceInfo;
-use fp_verbs::Resolved;
+use fp_verbs::Resolution;
 use parking_lot::RwLock;
 
 use super::definitions::{Definition, Definitions, Origin};
 use crate::api::{ApiBindingSpec, ApiBindingStatus};
 
-/// What a binding brings. Equal contents are one allocation.
+/// The resources that a binding provides. Equal values share one allocation.
 #[derive(PartialEq, Eq, Hash, Debug)]
 pub struct BindingContent {
-    /// Where the export was when it was bound, and its name.
+    /// The export's cluster at the time it was bound, and its name.
     pub(super) export: (Option<ClusterName>, Arc<str>),
     deleting: bool,
     pub(super) resources: Vec<BoundRef>,
@@ -31,7 +32,7 @@ pub(super) struct BoundRef {
     uid: Arc<str>,
     schema_name: Arc<str>,
     pub(super) identity: Identity,
-    /// Objects live in the CRD, not with another server.
+    /// Whether the objects are stored through the CRD rather than by another server.
     stored: bool,
 }
 
@@ -47,7 +48,7 @@ impl BoundRef {
 }
 
 impl BindingContent {
-    /// The bound CRDs of its resources, by name, and what they are wanted for.
+    /// Returns the name and origin of the bound CRD for each stored resource.
     pub fn stored(&self) -> impl Iterator<Item = (&Arc<str>, Origin<'_>)> {
         let stored = self.resources.iter().filter(|r| r.stored);
         stored.map(|r| (&r.uid, r.origin(self.deleting)))
@@ -74,7 +75,7 @@ impl BindingContent {
     }
 }
 
-/// What a view is made of. Contents are shared, so identity is equality.
+/// The bindings that a view is built from. They are interned, so they are compared by address.
 pub struct ViewKey(pub(super) Vec<Arc<BindingContent>>);
 
 impl ViewKey {
@@ -82,10 +83,10 @@ impl ViewKey {
         self.0.iter().map(Arc::as_ptr)
     }
 
-    /// Whether it has everything that `smaller` has.
+    /// Returns whether this key contains all bindings of `smaller`.
     fn extends(&self, smaller: &Self) -> bool {
         let mut own = self.addresses();
-        smaller.addresses().all(|wanted| own.any(|address| address == wanted))
+        smaller.addresses().all(|expected| own.any(|address| address == expected))
     }
 }
 
@@ -103,19 +104,20 @@ impl Hash for ViewKey {
     }
 }
 
-/// A view that changes in place when a definition it uses does.
+/// A view that is updated in place when one of its definitions changes.
 pub struct SharedView {
     pub(super) key: Arc<ViewKey>,
-    pub(super) view: RwLock<Arc<View>>,
+    pub(super) view: RwLock<Arc<ResourceView>>,
 }
 
 /// All views and binding contents that clusters use.
 #[derive(Default)]
 pub struct Views {
-    slots: HashMap<Arc<ViewKey>, Arc<SharedView>>,
+    by_key: HashMap<Arc<ViewKey>, Arc<SharedView>>,
     contents: HashSet<Arc<BindingContent>>,
-    /// The view that a cluster had before its latest binding. New clusters soon need the same one.
-    outgrown: Option<Arc<SharedView>>,
+    /// The view that a cluster used before its latest binding was added. It is retained because the
+    /// next new cluster is likely to need it.
+    retained: Option<Arc<SharedView>>,
 }
 
 impl Views {
@@ -132,63 +134,65 @@ impl Views {
         content
     }
 
-    pub(super) fn slot(
+    pub(super) fn get_or_build(
         &mut self,
         key: ViewKey,
-        build: &mut dyn FnMut(&ViewKey) -> View,
+        build: &mut dyn FnMut(&ViewKey) -> ResourceView,
     ) -> Arc<SharedView> {
-        if let Some(slot) = self.slots.get(&key) {
-            return slot.clone();
+        if let Some(shared_view) = self.by_key.get(&key) {
+            return shared_view.clone();
         }
         let key = Arc::new(key);
-        let slot =
+        let shared_view =
             Arc::new(SharedView { view: RwLock::new(Arc::new(build(&key))), key: key.clone() });
-        self.slots.insert(key, slot.clone());
-        slot
+        self.by_key.insert(key, shared_view.clone());
+        shared_view
     }
 
-    /// Notes that a cluster has left `old` for `new`.
-    pub(super) fn left(&mut self, old: Arc<SharedView>, new: Option<&SharedView>) {
+    /// Records that a cluster has switched from `old` to `new`.
+    pub(super) fn record_switch(&mut self, old: Arc<SharedView>, new: Option<&SharedView>) {
         let has_grown = new.is_some_and(|new| new.key.extends(&old.key));
-        let outgrown = std::mem::replace(&mut self.outgrown, has_grown.then(|| old.clone()));
+        let retained = std::mem::replace(&mut self.retained, has_grown.then(|| old.clone()));
         self.release(old);
-        if let Some(outgrown) = outgrown {
-            self.release(outgrown);
+        if let Some(retained) = retained {
+            self.release(retained);
         }
     }
 
-    /// Drops a slot that no cluster uses any more, and the contents that only it used.
-    fn release(&mut self, slot: Arc<SharedView>) {
-        if Arc::strong_count(&slot) > 2 {
+    /// Drops a view if no cluster uses it, along with the binding contents that only it used.
+    fn release(&mut self, shared_view: Arc<SharedView>) {
+        if Arc::strong_count(&shared_view) > 2 {
             return;
         }
-        self.slots.remove(&slot.key);
-        for content in &slot.key.0 {
+        self.by_key.remove(&shared_view.key);
+        for content in &shared_view.key.0 {
             if Arc::strong_count(content) == 2 {
                 self.contents.remove(content);
             }
         }
     }
 
-    /// Renews the views that use the bound CRD `using`, or all.
-    pub fn rebuild(&self, using: Option<&str>, build: &mut dyn FnMut(&ViewKey) -> View) {
-        for slot in self.slots.values() {
-            let uses =
-                |uid: &str| slot.key.0.iter().flat_map(|b| &b.resources).any(|r| &*r.uid == uid);
+    /// Rebuilds the views that use the bound CRD `using`, or all views if it is `None`.
+    pub fn rebuild(&self, using: Option<&str>, build: &mut dyn FnMut(&ViewKey) -> ResourceView) {
+        for shared_view in self.by_key.values() {
+            let uses = |uid: &str| {
+                shared_view.key.0.iter().flat_map(|b| &b.resources).any(|r| &*r.uid == uid)
+            };
             if using.is_none_or(uses) {
-                *slot.view.write() = Arc::new(build(&slot.key));
+                *shared_view.view.write() = Arc::new(build(&shared_view.key));
             }
         }
     }
 
-    /// The bound CRD (name and schema) of a resource with this identity, of any binding.
+    /// Returns the bound CRD name and schema name for a resource with this identity, from any
+    /// binding.
     pub fn bound(&self, gr: &Gr, identity: &Identity) -> Option<(Arc<str>, Arc<str>)> {
         let all = self.contents.iter().flat_map(|c| &c.resources);
-        let fitting = all.filter(|r| r.gr == *gr && r.identity == *identity && r.stored);
-        fitting.map(|r| (r.uid.clone(), r.schema_name.clone())).min()
+        let matching = all.filter(|r| r.gr == *gr && r.identity == *identity && r.stored);
+        matching.map(|r| (r.uid.clone(), r.schema_name.clone())).min()
     }
 
-    /// An identity under which the resource is bound somewhere.
+    /// Returns an identity under which some cluster binds the resource.
     pub fn identity_of(&self, gr: &Gr) -> Option<Identity> {
         let all = self.contents.iter().flat_map(|c| &c.resources);
         all.filter(|r| r.gr == *gr && r.stored).map(|r| r.identity.clone()).min()
@@ -196,25 +200,25 @@ impl Views {
 
     #[cfg(test)]
     pub fn sizes(&self) -> (usize, usize) {
-        (self.slots.len(), self.contents.len())
+        (self.by_key.len(), self.contents.len())
     }
 }
 
-/// What one cluster (and every cluster with the same bindings) serves besides its own CRDs.
-pub struct View {
-    pub served: Arc<Served>,
-    /// Sorted by group and resource; of several with one name the first counts.
-    index: Box<[(Gr, Found)]>,
+/// The resources served by all clusters with the same bindings, excluding their own CRDs.
+pub struct ResourceView {
+    pub served: Arc<ServedResources>,
+    /// Sorted by group and resource. If there are duplicates, the first takes precedence.
+    index: Box<[(Gr, IndexedResource)]>,
 }
 
-/// What discovery shows.
-pub struct Served {
+/// The resources that discovery lists.
+pub struct ServedResources {
     /// In discovery order.
     pub infos: Box<[Arc<ResourceInfo>]>,
     pub fingerprint: u64,
 }
 
-impl Served {
+impl ServedResources {
     pub(super) fn new(infos: Vec<Arc<ResourceInfo>>) -> Arc<Self> {
         let mut hasher = DefaultHasher::new();
         for info in &infos {
@@ -223,22 +227,23 @@ impl Served {
         Arc::new(Self { infos: infos.into(), fingerprint: hasher.finish() })
     }
 
-    /// The same with a cluster's own CRDs, unless an earlier tier shadows them.
-    pub fn with(&self, crds: &[Arc<ResourceInfo>]) -> Arc<Self> {
+    /// Returns a copy extended with a cluster's own CRDs, except those that an earlier tier
+    /// shadows.
+    pub fn with_crds(&self, crds: &[Arc<ResourceInfo>]) -> Arc<Self> {
         let mut seen: HashSet<&Gr> = self.infos.iter().map(|info| &info.gr).collect();
         let own = crds.iter().filter(|info| seen.insert(&info.gr));
         Self::new(self.infos.iter().chain(own).cloned().collect())
     }
 }
 
-pub(super) enum Found {
-    Found(Arc<ResourceInfo>),
-    /// A bound resource whose CRD is not there (or that another server has).
+pub(super) enum IndexedResource {
+    Available(Arc<ResourceInfo>),
+    /// A bound resource whose CRD is missing, or that is stored by another server.
     Missing(Identity),
 }
 
-impl View {
-    /// Makes the view of a key out of the tiers.
+impl ResourceView {
+    /// Builds the view for a set of bindings.
     pub fn build(
         builtins: &[Arc<ResourceInfo>],
         system: &[Arc<ResourceInfo>],
@@ -250,18 +255,19 @@ impl View {
         for content in &key.0 {
             for r in &content.resources {
                 let definition = bound_crds.get(&r.uid).filter(|_| r.stored);
-                let info = definition.and_then(|d| definitions.info(d, r.origin(content.deleting)));
-                let found = match info {
-                    Some(info) => Found::Found(info),
-                    None => Found::Missing(r.identity.clone()),
+                let info = definition
+                    .and_then(|d| definitions.get_or_compile(d, r.origin(content.deleting)));
+                let entry = match info {
+                    Some(info) => IndexedResource::Available(info),
+                    None => IndexedResource::Missing(r.identity.clone()),
                 };
-                bound.push((r.gr.clone(), found));
+                bound.push((r.gr.clone(), entry));
             }
         }
         Self::assemble(builtins, system, bound)
     }
 
-    /// A cluster with nothing of its own.
+    /// Builds the view for a cluster without bindings.
     pub fn common(builtins: &[Arc<ResourceInfo>], system: &[Arc<ResourceInfo>]) -> Self {
         Self::assemble(builtins, system, Vec::new())
     }
@@ -269,51 +275,55 @@ impl View {
     fn assemble(
         builtins: &[Arc<ResourceInfo>],
         system: &[Arc<ResourceInfo>],
-        bound: Vec<(Gr, Found)>,
+        bound: Vec<(Gr, IndexedResource)>,
     ) -> Self {
-        let found = |i: &Arc<ResourceInfo>| (i.gr.clone(), Found::Found(i.clone()));
+        let entry = |i: &Arc<ResourceInfo>| (i.gr.clone(), IndexedResource::Available(i.clone()));
         // Built-ins come first. Otherwise an API provider could define `secrets` and receive a
         // workspace's Secrets.
-        let mut index: Vec<(Gr, Found)> = builtins.iter().map(found).collect();
-        index.extend(system.iter().map(found));
+        let mut index: Vec<(Gr, IndexedResource)> = builtins.iter().map(entry).collect();
+        index.extend(system.iter().map(entry));
         index.extend(bound);
 
         let mut seen = BTreeSet::new();
-        let first = |(gr, found): &(Gr, Found)| match found {
-            Found::Found(info) => seen.insert(gr.clone()).then(|| info.clone()),
-            Found::Missing(_) => None,
+        let first = |(gr, entry): &(Gr, IndexedResource)| match entry {
+            IndexedResource::Available(info) => seen.insert(gr.clone()).then(|| info.clone()),
+            IndexedResource::Missing(_) => None,
         };
         let winners: Vec<Arc<ResourceInfo>> = index.iter().filter_map(first).collect();
-        // Discovery: built-ins in their own order, then the tiers.
+        // Discovery lists the built-ins in their original order, followed by the tiers.
         let (mut served, tiers): (Vec<_>, Vec<_>) =
             winners.into_iter().partition(|i| i.is_builtin());
-        let place = |i: &Arc<ResourceInfo>| builtins.iter().position(|b| Arc::ptr_eq(b, i));
-        served.sort_by_key(place);
+        let position = |i: &Arc<ResourceInfo>| builtins.iter().position(|b| Arc::ptr_eq(b, i));
+        served.sort_by_key(position);
         served.extend(tiers);
 
         index.sort_by(|a, b| a.0.cmp(&b.0));
-        Self { served: Served::new(served), index: index.into() }
+        Self { served: ServedResources::new(served), index: index.into() }
     }
 
-    /// The definition of a resource; an identity is asked of bound ones only.
-    pub fn find(&self, group: &str, resource: &str, identity: Option<&str>) -> Option<Resolved> {
+    /// Looks up a resource. `identity` is only checked for bound resources.
+    pub fn find(&self, group: &str, resource: &str, identity: Option<&str>) -> Option<Resolution> {
         let start =
             self.index.partition_point(|(gr, _)| (&*gr.group, &*gr.resource) < (group, resource));
         let same = self.index[start..]
             .iter()
             .take_while(|(gr, _)| (&*gr.group, &*gr.resource) == (group, resource));
-        let fits = |of: &Identity| identity.is_none_or(|asked| asked == of.as_str());
-        same.into_iter().find_map(|(gr, found)| match found {
-            Found::Found(info) => match &info.segment {
-                Segment::Identity(of) if !fits(of) => None,
-                _ => Some(Resolved::Found(info.clone())),
+        let matches_identity = |bound_identity: &Identity| {
+            identity.is_none_or(|requested| requested == bound_identity.as_str())
+        };
+        same.into_iter().find_map(|(gr, entry)| match entry {
+            IndexedResource::Available(info) => match &info.segment {
+                Segment::Identity(bound_identity) if !matches_identity(bound_identity) => None,
+                _ => Some(Resolution::Found(info.clone())),
             },
-            Found::Missing(of) => fits(of).then(|| Resolved::Unavailable(unavailable(gr))),
+            IndexedResource::Missing(bound_identity) => {
+                matches_identity(bound_identity).then(|| Resolution::Unavailable(unavailable(gr)))
+            }
         })
     }
 }
 
-/// kcp's words for a bound resource whose CRD is not there.
+/// Returns kcp's error message for a bound resource whose CRD is missing.
 pub(super) fn unavailable(gr: &Gr) -> String {
     let group = if gr.group.is_empty() { "core" } else { &gr.group };
     format!("{}.{group} is currently unavailable", gr.resource)

@@ -22,7 +22,7 @@ pub enum Access {
     Content,
 }
 
-/// What the gates of all hooks read.
+/// State shared by the gates of all hooks.
 pub struct Gates {
     pub authorizer: Arc<dyn Authorizer>,
     pub logical_clusters: Arc<Table>,
@@ -32,9 +32,9 @@ pub struct Gates {
 impl Gates {
     pub fn gate(self: &Arc<Self>, hook: Arc<Hook>, access: Access) -> Gate {
         let gates = self.clone();
-        Arc::new(move |asked| {
+        Arc::new(move |attributes| {
             let (gates, hook) = (gates.clone(), hook.clone());
-            Box::pin(async move { gates.decide(&hook, access, asked).await })
+            Box::pin(async move { gates.decide(&hook, access, attributes).await })
         })
     }
 
@@ -42,27 +42,27 @@ impl Gates {
         self.logical_clusters.get(&fp_registry::key(cluster, "", names::LOGICAL_CLUSTER))
     }
 
-    async fn decide(&self, hook: &Hook, access: Access, asked: &Attributes<'_>) -> Verdict {
-        let on_type = self.may_act_for(hook, asked.user).await;
-        if !on_type.allowed() {
+    async fn decide(&self, hook: &Hook, access: Access, attributes: &Attributes<'_>) -> Verdict {
+        let type_verdict = self.may_act_for(hook, attributes.user).await;
+        if !type_verdict.allowed() {
             let reason = format!(
                 "access denied: this requires the verb {:?} on the WorkspaceType, and access to its workspace",
                 hook.verb
             );
-            return Verdict { reason, hint: "", ..on_type };
+            return Verdict { reason, hint: "", ..type_verdict };
         }
         if matches!(access, Access::LogicalClusters) {
-            return on_type;
+            return type_verdict;
         }
-        match self.content_user(hook, asked) {
+        match self.content_user(hook, attributes) {
             Ok(user) => {
                 let verdict =
-                    self.authorizer.authorize(&Attributes { user: &user, ..*asked }).await;
+                    self.authorizer.authorize(&Attributes { user: &user, ..*attributes }).await;
                 Verdict { acts_as: Some(Arc::new(user)), ..verdict }
             }
-            Err(why) => {
-                let reason = format!("{} {:?} {why}", hook.noun, hook.name);
-                Verdict { checks: vec![Check::new("lifecycle", why)], ..Verdict::deny(reason) }
+            Err(message) => {
+                let reason = format!("{} {:?} {message}", hook.noun, hook.name);
+                Verdict { checks: vec![Check::new("lifecycle", message)], ..Verdict::deny(reason) }
             }
         }
     }
@@ -70,7 +70,7 @@ impl Gates {
     async fn may_act_for(&self, hook: &Hook, user: &User) -> Verdict {
         let (cluster, name) = hook.workspace_type();
         let cluster = ClusterName::parse(cluster).ok().map(ClusterScope::One);
-        let asked = Attributes {
+        let attributes = Attributes {
             name,
             ..Attributes::for_resource(
                 user,
@@ -79,61 +79,61 @@ impl Gates {
                 [group::TENANCY, "v1alpha1", "workspacetypes"],
             )
         };
-        self.authorizer.authorize(&asked).await
+        self.authorizer.authorize(&attributes).await
     }
 
-    /// The user as which a request reaches the content, or why it may not.
-    fn content_user(&self, hook: &Hook, asked: &Attributes<'_>) -> Result<User, String> {
-        // The same words whether or not the workspace exists.
-        const CLOSED: &str = "cannot access this workspace";
-        let cluster = asked.cluster.and_then(ClusterScope::one).ok_or(CLOSED)?;
-        let object = self.logical_cluster(cluster).ok_or(CLOSED)?.object();
+    /// Returns the user that a request for workspace content runs as, or the reason for denying it.
+    fn content_user(&self, hook: &Hook, attributes: &Attributes<'_>) -> Result<User, String> {
+        // Use the same message whether or not the workspace exists.
+        const NO_ACCESS: &str = "cannot access this workspace";
+        let cluster = attributes.cluster.and_then(ClusterScope::one).ok_or(NO_ACCESS)?;
+        let object = self.logical_cluster(cluster).ok_or(NO_ACCESS)?.object();
         if !hook.is_pending(&object) || is_marked_inactive(&object) {
-            return Err(CLOSED.into());
+            return Err(NO_ACCESS.into());
         }
-        // Clients need discovery, also to remove a hook whose type is gone.
-        if asked.path.is_some() {
-            return Ok(attested(hook, asked.user, cluster));
+        // Clients always need discovery, even to remove a hook whose type has been deleted.
+        if attributes.path.is_some() {
+            return Ok(attested_user(hook, attributes.user, cluster));
         }
         let workspace_type = match hook.workspace_type() {
             ("system", _) => None,
             (cluster, name) => {
-                Some((self.types)(cluster, name).ok_or("has no WorkspaceType any more")?)
+                Some((self.types)(cluster, name).ok_or("no longer has a WorkspaceType")?)
             }
         };
         let permissions =
             workspace_type.as_ref().map_or(&[][..], |found| hook.permissions(&found.value));
         if permissions.is_empty() {
-            let creator = api::part::<LogicalClusterSpec>(&object, "spec").created_by;
+            let creator = api::parse_field::<LogicalClusterSpec>(&object, "spec").created_by;
             let creator = creator.ok_or_else(|| {
                 format!("needs {}Permissions, because the workspace has no creator", hook.noun)
             })?;
-            return Ok(as_creator(creator, asked.user, cluster));
+            return Ok(as_creator(creator, attributes.user, cluster));
         }
-        if !permissions.iter().any(|rule| rules::allows(rule, asked)) {
+        if !permissions.iter().any(|rule| rules::allows(rule, attributes)) {
             return Err(format!("denied by {}Permissions", hook.noun));
         }
-        Ok(attested(hook, asked.user, cluster))
+        Ok(attested_user(hook, attributes.user, cluster))
     }
 }
 
-/// The caller, marked as authorized in `cluster`.
-fn attested(hook: &Hook, caller: &User, cluster: &ClusterName) -> User {
+/// Returns the caller, marked as authorized in `cluster`.
+fn attested_user(hook: &Hook, caller: &User, cluster: &ClusterName) -> User {
     let mut user = User { attested_in: Some(cluster.clone()), ..caller.clone() };
     user.groups.insert(0, format!("{}{}", hook.group_prefix, hook.name));
     user
 }
 
-/// The creator of a workspace, as far as `caller` may act as that user.
+/// Returns the workspace's creator, restricted according to the privileges of `caller`.
 ///
-/// kcp hands over the whole identity. The owner of a type could then bind exports with the creator's
-/// permissions, or use an administrator's privileges.
+/// kcp uses the creator's full identity. That would let the owner of a type bind exports with the
+/// creator's permissions, or use an administrator's privileges.
 fn as_creator(creator: UserInfo, caller: &User, cluster: &ClusterName) -> User {
     let UserInfo { username: name, uid, groups, extra } = creator;
     let mut user = User { name, uid, groups, extra, ..User::default() };
-    let only_here = || vec![format!("cluster:{cluster}")];
+    let cluster_scope = || vec![format!("cluster:{cluster}")];
     // A creator who was confined to the parent workspace is confined to this one instead.
-    user.extra.entry(effective::SCOPES.into()).and_modify(|scopes| *scopes = only_here());
+    user.extra.entry(effective::SCOPES.into()).and_modify(|scopes| *scopes = cluster_scope());
     if caller.is_master() {
         return user;
     }
@@ -143,9 +143,9 @@ fn as_creator(creator: UserInfo, caller: &User, cluster: &ClusterName) -> User {
     if effective::in_group(caller, cluster, groups::ADMIN) {
         return user;
     }
-    // Outside the workspace, only the caller's own permissions count.
-    user.extra.insert(effective::SCOPES.into(), only_here());
-    // This gives a service account a global name, to which scopes do not apply.
+    // Outside the workspace, only the caller's own permissions apply.
+    user.extra.insert(effective::SCOPES.into(), cluster_scope());
+    // This extra would give a service account a global name, to which scopes do not apply.
     user.extra.remove(effective::CLUSTER_NAME);
     user.extra.insert(effective::WARRANT.into(), vec![effective::warrant(caller.clone())]);
     User { impersonator: Some(Arc::new(caller.clone())), ..user }

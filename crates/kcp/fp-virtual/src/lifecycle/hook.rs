@@ -1,4 +1,4 @@
-//! A hook is an initializer or a terminator. This file has everything in which the two differ.
+//! A hook is an initializer or a terminator. This module contains all differences between the two.
 
 use fp_auth::PolicyRule;
 use fp_informer::Entry;
@@ -43,13 +43,13 @@ impl Hook {
         Self { lifecycle, name: name.to_owned(), noun, verb, group_prefix, label }
     }
 
-    /// The cluster and the name of the WorkspaceType.
+    /// Returns the cluster and name of the WorkspaceType.
     pub fn workspace_type(&self) -> (&str, &str) {
         self.name.rsplit_once(':').unwrap_or_default()
     }
 
-    /// Whether a LogicalCluster is listed for the hook. This reads the labels, which follow the
-    /// status with a short delay.
+    /// Returns whether a LogicalCluster is listed for the hook. This uses the labels, which lag
+    /// slightly behind the status.
     pub fn selects(&self, entry: &Entry) -> bool {
         entry.label(&self.label.0) == Some(&self.label.1)
             && match self.lifecycle {
@@ -60,9 +60,9 @@ impl Hook {
             }
     }
 
-    /// Whether a LogicalCluster waits for the hook right now.
+    /// Returns whether a LogicalCluster is currently waiting for the hook.
     pub fn is_pending(&self, logical_cluster: &Object) -> bool {
-        let status: LogicalClusterStatus = api::part(logical_cluster, "status");
+        let status: LogicalClusterStatus = api::parse_field(logical_cluster, "status");
         match self.lifecycle {
             Lifecycle::Initializing => {
                 status.phase == Phase::Initializing && status.initializers.contains(&self.name)

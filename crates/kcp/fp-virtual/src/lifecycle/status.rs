@@ -1,4 +1,4 @@
-//! What a hook may change in a LogicalCluster: it can remove itself, and report conditions.
+//! Restricts a hook's changes to a LogicalCluster. It may only remove itself and report conditions.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use fp_admission::{Attributes, Plugin};
 use fp_kcp::names::group;
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
-use fp_object::status::{About, Status};
+use fp_object::status::{Status, StatusSubject};
 use fp_object::{Object, Value};
 
 use super::hook::Hook;
@@ -30,7 +30,7 @@ impl Plugin for OwnStatus {
     ) -> Result<(), Status> {
         let name = attributes.name;
         let (Some(old), Some(new)) = (attributes.old, object) else {
-            return Err(Status::not_found(About {
+            return Err(Status::not_found(StatusSubject {
                 group: group::CORE,
                 resource: "logicalclusters",
                 name,
@@ -45,15 +45,15 @@ fn check(hook: &Hook, old: &Object, new: &Object) -> Result<(), FieldError> {
     let field = format!("{}s", hook.noun);
     let (before, after) = (list(old, &field), list(new, &field));
     if before != after && !before.iter().filter(|name| **name != hook.name).eq(after) {
-        let why = format!("only removing the {:?} {} is supported", hook.name, hook.noun);
-        return Err(FieldError::invalid(format!("status.{field}"), after.to_vec(), why));
+        let message = format!("only removing the {:?} {} is supported", hook.name, hook.noun);
+        return Err(FieldError::invalid(format!("status.{field}"), after.to_vec(), message));
     }
-    if protected(old, &field) != protected(new, &field) {
-        let why = format!(
+    if protected_parts(old, &field) != protected_parts(new, &field) {
+        let message = format!(
             "only {field} and conditions may be changed, except for condition types that begin with {}",
             RESERVED_CONDITIONS.join(", ")
         );
-        return Err(FieldError::forbidden("status", why));
+        return Err(FieldError::forbidden("status", message));
     }
     Ok(())
 }
@@ -62,8 +62,8 @@ fn list<'a>(object: &'a Object, field: &str) -> &'a [Value] {
     object.at(&["status", field]).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-/// The object without the parts that a hook may change.
-fn protected(object: &Object, field: &str) -> Object {
+/// Returns a copy of the object without the parts that a hook may change.
+fn protected_parts(object: &Object, field: &str) -> Object {
     let mut conditions = list(object, "conditions").to_vec();
     let type_of = |condition: &Value| condition["type"].as_str().unwrap_or_default().to_owned();
     conditions.retain(|c| RESERVED_CONDITIONS.iter().any(|prefix| type_of(c).starts_with(prefix)));

@@ -1,13 +1,13 @@
-//! Sets as `FieldsV1`: an object for each node, a member's own mark being `.` when it has children
-//! (`fieldpath/serialize.go`). In JSON the keys stand sorted, as Go prints them of an object that
-//! has been through a map.
+//! Converts sets to and from `FieldsV1` (`fieldpath/serialize.go`). Each node is a JSON object, and
+//! a member that also has children is marked with a `.` key. Keys are sorted, as they are when Go
+//! serializes a map.
 
 use fp_object::{Object, Value, json};
 
 use super::{DEPTH_MAX, Set};
 use crate::element::{self, Element};
 
-/// Why a value is no set.
+/// An invalid `FieldsV1` value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("parsing key as path element: {0}")]
@@ -47,7 +47,7 @@ impl Set {
     }
 }
 
-/// The set under a node, and whether the node is itself a member.
+/// Parses a node. Returns its subtree and whether the node itself is a member.
 fn read(value: &Value, depth: usize) -> Result<(Set, bool), Error> {
     let map = match value {
         Value::Object(map) => map,
@@ -59,13 +59,13 @@ fn read(value: &Value, depth: usize) -> Result<(Set, bool), Error> {
     }
     let mut set = Set::default();
     let mut is_member = false;
-    for (key, below) in map {
+    for (key, nested) in map {
         if key == "." {
             is_member = true;
             continue;
         }
         let Some(element) = Element::parse(key)? else { continue };
-        let (children, child_is_member) = read(below, depth + 1)?;
+        let (children, child_is_member) = read(nested, depth + 1)?;
         let has_children = !(children.members.is_empty() && children.children.is_empty());
         if has_children {
             set.children.push((element.clone(), children));

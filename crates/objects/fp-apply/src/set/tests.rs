@@ -1,10 +1,10 @@
-//! Sets of plain names, and FieldsV1 both ways.
+//! Tests for set operations and `FieldsV1` serialization.
 
 use serde_json::json;
 
 use super::*;
 
-/// A set of paths such as `a.b` and `a`.
+/// Builds a set from space-separated paths such as `a.b a`.
 fn set(paths: &str) -> Set {
     let path = |text: &str| text.split('.').map(Element::field).collect::<Vec<_>>();
     let mut set = Set::default();
@@ -14,12 +14,12 @@ fn set(paths: &str) -> Set {
 
 fn text(set: &Set) -> String {
     let mut out = Vec::new();
-    set.each(&mut |path| out.push(crate::element::Path(path).to_string()[1..].to_owned()));
+    set.for_each_path(&mut |path| out.push(crate::element::Path(path).to_string()[1..].to_owned()));
     out.join(" ")
 }
 
 #[test]
-fn algebra() {
+fn set_operations() {
     for (a, b, union, both, difference, recursive) in [
         ("", "", "", "", "", ""),
         ("a", "", "a", "", "a", "a"),
@@ -41,7 +41,7 @@ fn algebra() {
 }
 
 #[test]
-fn fields_v1_both_ways() {
+fn fields_v1_round_trips() {
     for value in [
         json!({}),
         json!({"f:a": {}, "f:b": {".": {}, "f:c": {}}}),
@@ -49,7 +49,7 @@ fn fields_v1_both_ways() {
     ] {
         assert_eq!(Set::from_value(&value).unwrap().to_value(), value);
     }
-    // What has no members of its own is one; unknown kinds of elements are passed over.
+    // A node without children is a member. Unknown element types are skipped.
     let read = Set::from_value(&json!({"f:a": null, "x:b": {}, "f:c": {"x:d": {}}})).unwrap();
     assert_eq!(read.to_value(), json!({"f:a": {}, "f:c": {}}));
     for (bad, want) in [

@@ -1,4 +1,4 @@
-//! Objects and managed fields that are as bad as may be.
+//! Tests with worst-case objects and managed fields.
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, json};
@@ -10,21 +10,21 @@ use crate::{managed, set};
 
 const NOW: &str = "2020-01-01T00:00:00Z";
 
-/// On a stack as those have that handle values.
+/// Runs with the same stack size as the server's threads.
 #[test]
 fn fields_that_are_too_deep_have_no_manager() {
     let thread = std::thread::Builder::new().stack_size(json::STACK_BYTES);
-    thread.spawn(too_deep).unwrap().join().unwrap();
+    thread.spawn(check_depth_limit).unwrap().join().unwrap();
 }
 
-fn too_deep() {
+fn check_depth_limit() {
     let nest = |levels: usize| {
-        let deep = (0..levels).fold(json!({}), |below, _| json!({"f": below}));
+        let deep = (0..levels).fold(json!({}), |nested, _| json!({"f": nested}));
         json!({"apiVersion": VERSION, "kind": "Free", "metadata": {}, "spec": deep})
     };
     let (schema, empty) = (Schema::deduced(), object("{}"));
-    let (of_version, make) = (|_: &str| Some(&schema), || empty.clone());
-    let field_manager = field_manager("Free", &of_version, &make, NOW);
+    let (schema_for, new_empty) = (|_: &str| Some(&schema), || empty.clone());
+    let field_manager = field_manager("Free", &schema_for, &new_empty, NOW);
     for (levels, is_managed) in [(set::DEPTH_MAX - 1, true), (set::DEPTH_MAX, false)] {
         let config = nest(levels).as_object().unwrap().clone();
         let mut new = config.clone();
@@ -34,10 +34,10 @@ fn too_deep() {
     }
 }
 
-/// Three MiB of managed fields, each manager with fields of its own, against an update that changes
-/// every field: costs what the fields cost, not fields times managers.
+/// Updates every field of an object with 3 MiB of managed fields, in which each manager owns
+/// different fields. The time must depend on the number of fields, not on fields times managers.
 #[test]
-fn many_managers_of_many_fields() {
+fn update_scales_to_many_managers_and_fields() {
     let (n_managers, n_each) = (managed::MANAGERS_MAX, 100);
     let field = |m: usize, f: usize| format!("m{m}f{f}");
     let values = |value: &str| {
@@ -55,12 +55,13 @@ fn many_managers_of_many_fields() {
     let mut new = live.clone();
     new.insert("spec".into(), values("b").into());
     let (schema, empty) = (Schema::deduced(), object("{}"));
-    let began = std::time::Instant::now();
+    let start = std::time::Instant::now();
     field_manager("Thing", &|_| Some(&schema), &|| empty.clone(), NOW)
         .update(&live, &mut new, "all");
     let names: Vec<&Value> =
         managed::entries(&new).unwrap().iter().map(|entry| &entry["manager"]).collect();
     assert_eq!(names, ["all"]);
-    // A debug build on a busy machine; each manager against each field would take minutes.
-    assert!(began.elapsed().as_secs() < 20, "{:?}", began.elapsed());
+    // The limit allows for a debug build on a busy machine. A quadratic algorithm would take
+    // minutes.
+    assert!(start.elapsed().as_secs() < 20, "{:?}", start.elapsed());
 }

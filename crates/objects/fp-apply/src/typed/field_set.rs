@@ -1,40 +1,40 @@
-//! The fields that an object has.
+//! Computes the set of fields in an object.
 
 use std::collections::BTreeMap;
 
 use fp_object::{Object, Value};
 use fp_schema::merge::{List, ListKind, Map, Schema, TypeId};
 
-use super::{Form, Forms, item_element, root};
+use super::{Atom, AtomKind, item_element, root};
 use crate::element::Element;
 use crate::set::Set;
 
-/// The leaves of an object, and the items of its lists and open maps.
+/// Returns the paths of an object's leaves, list items and undeclared map entries.
 pub fn field_set(schema: &Schema, object: &Object) -> Set {
-    let walk = Walk { schema };
-    root(schema).map(|map| walk.map(map, object)).unwrap_or_default()
+    let walker = FieldSetWalker { schema };
+    root(schema).map(|map| walker.map(map, object)).unwrap_or_default()
 }
 
-struct Walk<'a> {
+struct FieldSetWalker<'a> {
     schema: &'a Schema,
 }
 
-impl Walk<'_> {
-    /// Whether the value itself is a field, and the fields in it.
+impl FieldSetWalker<'_> {
+    /// Returns whether the value is a leaf, and the set of fields inside it.
     fn value(&self, id: TypeId, value: &Value) -> (bool, Set) {
-        match Forms::deduce(self.schema.node(id), Some(value)).form() {
-            Form::Scalar(_) => (true, Set::default()),
-            Form::Map(map) if map.atomic => (true, Set::default()),
-            Form::List(list) if list.kind == ListKind::Atomic => (true, Set::default()),
-            Form::Map(map) => match value {
+        match Atom::deduce(self.schema.node(id), Some(value)).kind() {
+            AtomKind::Scalar(_) => (true, Set::default()),
+            AtomKind::Map(map) if map.atomic => (true, Set::default()),
+            AtomKind::List(list) if list.kind == ListKind::Atomic => (true, Set::default()),
+            AtomKind::Map(map) => match value {
                 Value::Object(object) => (false, self.map(map, object)),
                 _ => (false, Set::default()),
             },
-            Form::List(list) => match value {
+            AtomKind::List(list) => match value {
                 Value::Array(items) => (false, self.list(list, items)),
                 _ => (false, Set::default()),
             },
-            Form::None => (false, Set::default()),
+            AtomKind::None => (false, Set::default()),
         }
     }
 
@@ -42,32 +42,32 @@ impl Walk<'_> {
         let mut set = Set::default();
         for (name, value) in object {
             let field = map.field(name);
-            let Some(id) = field.map(|field| field.id).or(map.rest) else { continue };
-            let (own, below) = self.value(id, value);
-            let is_bare = value.is_null() || value.as_object().is_some_and(Object::is_empty);
-            if own || is_bare || field.is_none() {
+            let Some(id) = field.map(|field| field.id).or(map.additional) else { continue };
+            let (is_leaf, nested) = self.value(id, value);
+            let is_empty = value.is_null() || value.as_object().is_some_and(Object::is_empty);
+            if is_leaf || is_empty || field.is_none() {
                 set.members.push(Element::field(name));
             }
-            if !below.is_empty() {
-                set.children.push((Element::field(name), below));
+            if !nested.is_empty() {
+                set.children.push((Element::field(name), nested));
             }
         }
         set
     }
 
     fn list(&self, list: &List, items: &[Value]) -> Set {
-        let mut found: BTreeMap<Element, Option<&Value>> = BTreeMap::new();
+        let mut by_element: BTreeMap<Element, Option<&Value>> = BTreeMap::new();
         for item in items {
             if let Ok(element) = item_element(self.schema, list, item) {
-                // What is there twice is one field, whose content belongs to nobody.
-                found.entry(element).and_modify(|item| *item = None).or_insert(Some(item));
+                // Items with duplicate keys count as a single field whose content has no owner.
+                by_element.entry(element).and_modify(|item| *item = None).or_insert(Some(item));
             }
         }
         let mut set = Set::default();
-        for (element, item) in found {
-            let below = item.map(|item| self.value(list.item, item).1).unwrap_or_default();
-            if !below.is_empty() {
-                set.children.push((element.clone(), below));
+        for (element, item) in by_element {
+            let nested = item.map(|item| self.value(list.item, item).1).unwrap_or_default();
+            if !nested.is_empty() {
+                set.children.push((element.clone(), nested));
             }
             set.members.push(element);
         }

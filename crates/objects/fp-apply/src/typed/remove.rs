@@ -1,45 +1,45 @@
-//! An object without some of its fields.
+//! Removes fields from an object.
 
 use fp_object::{Object, Value};
 use fp_schema::merge::{List, ListKind, Map, Schema, TypeId};
 
-use super::{Form, Forms, item_element, root};
+use super::{Atom, AtomKind, item_element, root};
 use crate::element::Element;
 use crate::set::Set;
 
-/// Takes the fields of a set away. A map or list whose parts are all gone stays, empty; so does one
-/// that is one value, of which a part was to go.
+/// Removes `fields` from an object. A map or list that loses all its entries is kept as an empty
+/// one. Removing any part of an atomic map or list empties it.
 pub fn remove(schema: &Schema, object: Object, fields: &Set) -> Object {
-    let walk = Walk { schema };
+    let walker = RemoveWalker { schema };
     match root(schema) {
-        Some(map) => walk.members(map, object, fields).unwrap_or_default(),
+        Some(map) => walker.remove_from_map(map, object, fields).unwrap_or_default(),
         None => object,
     }
 }
 
-struct Walk<'a> {
+struct RemoveWalker<'a> {
     schema: &'a Schema,
 }
 
-impl Walk<'_> {
-    /// A value some of whose parts are to go.
-    fn part(&self, id: TypeId, value: Value, fields: &Set) -> Value {
-        let form = Forms::deduce(self.schema.node(id), Some(&value)).form();
-        match (form, value) {
-            (Form::Map(map), Value::Object(object)) => {
-                Value::Object(self.members(map, object, fields).unwrap_or_default())
+impl RemoveWalker<'_> {
+    /// Removes `fields` from inside a value.
+    fn remove_from_value(&self, id: TypeId, value: Value, fields: &Set) -> Value {
+        let kind = Atom::deduce(self.schema.node(id), Some(&value)).kind();
+        match (kind, value) {
+            (AtomKind::Map(map), Value::Object(object)) => {
+                Value::Object(self.remove_from_map(map, object, fields).unwrap_or_default())
             }
-            (Form::List(list), Value::Array(items)) => {
-                Value::Array(self.items(list, items, fields).unwrap_or_default())
+            (AtomKind::List(list), Value::Array(items)) => {
+                Value::Array(self.remove_from_list(list, items, fields).unwrap_or_default())
             }
-            (Form::Scalar(_) | Form::None, value) => value,
-            (Form::Map(_), Value::Array(_)) => Value::Array(Vec::new()),
-            (Form::List(_), Value::Object(_)) => Value::Object(Object::new()),
-            (Form::Map(_) | Form::List(_), _) => Value::Null,
+            (AtomKind::Scalar(_) | AtomKind::None, value) => value,
+            (AtomKind::Map(_), Value::Array(_)) => Value::Array(Vec::new()),
+            (AtomKind::List(_), Value::Object(_)) => Value::Object(Object::new()),
+            (AtomKind::Map(_) | AtomKind::List(_), _) => Value::Null,
         }
     }
 
-    fn members(&self, map: &Map, object: Object, fields: &Set) -> Option<Object> {
+    fn remove_from_map(&self, map: &Map, object: Object, fields: &Set) -> Option<Object> {
         if object.is_empty() || map.atomic {
             return None;
         }
@@ -51,7 +51,7 @@ impl Walk<'_> {
             }
             let value =
                 match (fields.child(&element).filter(|set| !set.is_empty()), map.member(&name)) {
-                    (Some(below), Some(id)) => self.part(id, value, below),
+                    (Some(nested), Some(id)) => self.remove_from_value(id, value, nested),
                     _ => value,
                 };
             out.insert(name, value);
@@ -59,7 +59,7 @@ impl Walk<'_> {
         Some(out)
     }
 
-    fn items(&self, list: &List, items: Vec<Value>, fields: &Set) -> Option<Vec<Value>> {
+    fn remove_from_list(&self, list: &List, items: Vec<Value>, fields: &Set) -> Option<Vec<Value>> {
         if items.is_empty() || list.kind == ListKind::Atomic {
             return None;
         }
@@ -73,7 +73,7 @@ impl Walk<'_> {
                 continue;
             }
             out.push(match fields.child(&element).filter(|set| !set.is_empty()) {
-                Some(below) => self.part(list.item, item, below),
+                Some(nested) => self.remove_from_value(list.item, item, nested),
                 None => item,
             });
         }

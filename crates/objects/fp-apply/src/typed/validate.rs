@@ -1,48 +1,53 @@
-//! Whether an object fits its type.
+//! Validates an object against its merge schema.
 
 use std::collections::BTreeSet;
 
 use fp_object::{Object, Value};
 use fp_schema::merge::{List, ListKind, Map, Scalar, Schema, TypeId};
 
-use super::{Form, Forms, Invalid, item_element, root};
+use super::{Atom, AtomKind, ValidationErrors, item_element, root};
 use crate::element::Element;
-use crate::value::{Plain, Syntax};
+use crate::value::{GoSyntax, GoValue};
 
-/// Checks an object. With `duplicates`, as in objects that are stored already, a list may hold
-/// items that cannot be told apart.
-pub fn validate(schema: &Schema, object: &Object, duplicates: bool) -> Result<(), Invalid> {
-    let mut walk = Walk { schema, duplicates, errors: Invalid::default() };
+/// Validates an object. `allow_duplicates` permits list items with the same key, which stored
+/// objects may contain.
+pub fn validate(
+    schema: &Schema,
+    object: &Object,
+    allow_duplicates: bool,
+) -> Result<(), ValidationErrors> {
+    let mut walker =
+        ValidateWalker { schema, allow_duplicates, errors: ValidationErrors::default() };
     if let Some(map) = root(schema) {
-        walk.map(map, object);
+        walker.map(map, object);
     }
-    walk.errors.into_result()
+    walker.errors.into_result()
 }
 
-struct Walk<'a> {
+struct ValidateWalker<'a> {
     schema: &'a Schema,
-    duplicates: bool,
-    errors: Invalid,
+    allow_duplicates: bool,
+    errors: ValidationErrors,
 }
 
-impl Walk<'_> {
+impl ValidateWalker<'_> {
     fn value(&mut self, id: TypeId, value: &Value) {
-        let form = Forms::deduce(self.schema.node(id), Some(value)).form();
-        match (form, value) {
-            (Form::None, _) => self.errors.push("schema error: invalid atom: inlined"),
+        let kind = Atom::deduce(self.schema.node(id), Some(value)).kind();
+        match (kind, value) {
+            (AtomKind::None, _) => self.errors.push("schema error: invalid atom: inlined"),
             (_, Value::Null) => {}
-            (Form::Scalar(scalar), _) => {
-                if let Some(why) = scalar_error(scalar, value) {
-                    self.errors.push(why);
+            (AtomKind::Scalar(scalar), _) => {
+                if let Some(reason) = scalar_error(scalar, value) {
+                    self.errors.push(reason);
                 }
             }
-            (Form::Map(map), Value::Object(object)) => self.map(map, object),
-            (Form::Map(_), other) => {
-                self.errors.push(format!("expected map, got &{{{}}}", Plain(other)))
+            (AtomKind::Map(map), Value::Object(object)) => self.map(map, object),
+            (AtomKind::Map(_), other) => {
+                self.errors.push(format!("expected map, got &{{{}}}", GoValue(other)))
             }
-            (Form::List(list), Value::Array(items)) => self.list(list, items),
-            (Form::List(_), other) => {
-                self.errors.push(format!("expected list, got &{{{}}}", Plain(other)))
+            (AtomKind::List(list), Value::Array(items)) => self.list(list, items),
+            (AtomKind::List(_), other) => {
+                self.errors.push(format!("expected list, got &{{{}}}", GoValue(other)))
             }
         }
     }
@@ -55,7 +60,7 @@ impl Walk<'_> {
                 None => self.errors.push("field not declared in schema"),
             }
             if self.errors.len() > from {
-                self.errors.within(from, &Element::field(name));
+                self.errors.prefix_paths(from, &Element::field(name));
             }
         }
     }
@@ -68,22 +73,25 @@ impl Walk<'_> {
             } else {
                 match item_element(self.schema, list, item) {
                     Ok(element) => element,
-                    Err(why) => return self.errors.push(format!("element {i}: {why}")),
+                    Err(reason) => return self.errors.push(format!("element {i}: {reason}")),
                 }
             };
-            if list.kind != ListKind::Atomic && !self.duplicates && !seen.insert(element.clone()) {
+            if list.kind != ListKind::Atomic
+                && !self.allow_duplicates
+                && !seen.insert(element.clone())
+            {
                 self.errors.push(format!("duplicate entries for key {element}"));
             }
             let from = self.errors.len();
             self.value(list.item, item);
             if self.errors.len() > from {
-                self.errors.within(from, &element);
+                self.errors.prefix_paths(from, &element);
             }
         }
     }
 }
 
-/// What is wrong with a value, not null, as a scalar of this type.
+/// Returns an error message if a non-null value does not have the given scalar type.
 fn scalar_error(scalar: Scalar, value: &Value) -> Option<String> {
     let is_scalar = matches!(value, Value::Bool(_) | Value::Number(_) | Value::String(_));
     match scalar {
@@ -91,14 +99,14 @@ fn scalar_error(scalar: Scalar, value: &Value) -> Option<String> {
             Some(format!("expected numeric (int or float), got {}", fp_go::type_of(value)))
         }
         Scalar::String if !value.is_string() => {
-            let shown = Syntax(value);
-            Some(format!("expected string, got &value.valueUnstructured{{Value:{shown}}}"))
+            let formatted = GoSyntax(value);
+            Some(format!("expected string, got &value.valueUnstructured{{Value:{formatted}}}"))
         }
         Scalar::Boolean if !value.is_boolean() => {
-            Some(format!("expected boolean, got &{{{}}}", Plain(value)))
+            Some(format!("expected boolean, got &{{{}}}", GoValue(value)))
         }
         Scalar::Untyped if !is_scalar => {
-            Some(format!("expected any scalar, got &{{{}}}", Plain(value)))
+            Some(format!("expected any scalar, got &{{{}}}", GoValue(value)))
         }
         _ => None,
     }

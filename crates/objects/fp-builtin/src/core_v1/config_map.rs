@@ -2,16 +2,16 @@
 
 use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value, names};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 
 use super::secret::DATA_BYTES_MAX;
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
-pub const STRATEGY: Strategy = Strategy { validate, validate_update, ..PLAIN };
+pub const STRATEGY: Strategy = Strategy { validate, validate_update, ..DEFAULT_STRATEGY };
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::meta(object, true, names::name_is_dns_subdomain);
+    let mut errors = rules::validate_meta(object, true, names::name_is_dns_subdomain);
     let mut n_bytes = 0;
     let binary = object.get("binaryData").and_then(Value::as_object);
     for (key, value) in rules::entries(object, &["data"]) {
@@ -31,18 +31,18 @@ fn validate(object: &Object) -> Vec<FieldError> {
             let path = Path::Root.child("binaryData");
             errors.push(FieldError::invalid(path.key(key), key.as_str(), message));
         }
-        n_bytes += value.as_str().map_or(0, rules::base64_len);
+        n_bytes += value.as_str().map_or(0, rules::base64_decoded_len);
     }
     if n_bytes > DATA_BYTES_MAX {
-        // The error is the whole object's: Go prints the path without a name as `[]`.
+        // The error applies to the whole object. Go prints the empty path as `[]`.
         errors.push(FieldError::too_long("[]", DATA_BYTES_MAX));
     }
     errors
 }
 
-fn validate_update(object: &Object, old: &Object, _sub: Sub) -> Vec<FieldError> {
-    let mut errors = rules::meta_update(object, old);
-    errors.extend(super::secret::immutable(object, old, &["data", "binaryData"]));
+fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<FieldError> {
+    let mut errors = rules::validate_meta_update(object, old);
+    errors.extend(super::secret::validate_immutable(object, old, &["data", "binaryData"]));
     errors.extend(validate(object));
     errors
 }

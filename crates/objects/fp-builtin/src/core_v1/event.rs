@@ -1,7 +1,8 @@
-//! Event in both of its groups (`pkg/registry/core/event`, `pkg/apis/core/validation/events.go`).
+//! Events in the core and `events.k8s.io` groups (`pkg/registry/core/event`,
+//! `pkg/apis/core/validation/events.go`).
 //!
-//! Both are one resource: `events.k8s.io` gives the stored core event other member names
-//! ([`to_core`], [`from_core`]) and stricter rules.
+//! Both groups serve the same stored objects. `events.k8s.io` renames some fields (see [`to_core`]
+//! and [`from_core`]) and validates more strictly.
 
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
@@ -9,7 +10,7 @@ use fp_object::{Object, Value, names, object_meta};
 use fp_schema::Strategy;
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 const REPORTING_INSTANCE_MAX: usize = 128;
 const ACTION_MAX: usize = 128;
@@ -18,7 +19,7 @@ const NOTE_MAX: usize = 1024;
 
 const API_VERSION: &str = "events.k8s.io/v1";
 
-/// Members of an `events.k8s.io` event and of the core event, where they differ.
+/// The fields whose names differ, as (`events.k8s.io` name, core name).
 const RENAMED: [(&str, &str); 7] = [
     ("regarding", "involvedObject"),
     ("note", "message"),
@@ -30,8 +31,8 @@ const RENAMED: [(&str, &str); 7] = [
 ];
 
 pub const CORE: Strategy = Strategy {
-    validate: |object| legacy(object, "reportingComponent"),
-    validate_update: |object, _, _| legacy(object, "reportingComponent"),
+    validate: |object| validate_legacy(object, "reportingComponent"),
+    validate_update: |object, _, _| validate_legacy(object, "reportingComponent"),
     field_labels: &[
         "involvedObject.kind",
         "involvedObject.namespace",
@@ -47,12 +48,14 @@ pub const CORE: Strategy = Strategy {
     ],
     field_value,
     allow_create_on_update: true,
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
 pub const EVENTS: Strategy = Strategy {
-    validate: |object| strict(&core_form(object)),
-    validate_update: |object, old, _| strict_update(&core_form(object), &core_form(old)),
+    validate: |object| validate_strict(&clone_as_core(object)),
+    validate_update: |object, old, _| {
+        validate_strict_update(&clone_as_core(object), &clone_as_core(old))
+    },
     field_labels: &[
         "regarding.kind",
         "regarding.namespace",
@@ -67,21 +70,21 @@ pub const EVENTS: Strategy = Strategy {
     ],
     field_value,
     allow_create_on_update: true,
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
-/// Turns an `events.k8s.io/v1` event into the core event that is stored.
+/// Converts an `events.k8s.io/v1` event to a core event, the storage format.
 pub fn to_core(object: &mut Object) {
     rename(object, "v1", |(events, core)| (events, core));
 }
 
-/// Turns a core event into its `events.k8s.io/v1` form.
+/// Converts a core event to `events.k8s.io/v1`.
 pub fn from_core(object: &mut Object) {
     rename(object, API_VERSION, |(events, core)| (core, events));
 }
 
-/// What the member that a core event calls `core` is called in this object.
-pub fn name_in(object: &Object, core: &'static str) -> &'static str {
+/// Translates a core field name to the name used by the object's API group.
+pub fn field_name(object: &Object, core: &'static str) -> &'static str {
     let renamed = RENAMED.iter().find(|(_, name)| *name == core);
     match renamed {
         Some((events, _)) if object.api_version() == API_VERSION => events,
@@ -102,7 +105,7 @@ fn rename(
     object.insert("apiVersion".into(), api_version.into());
 }
 
-fn core_form(object: &Object) -> Object {
+fn clone_as_core(object: &Object) -> Object {
     let mut core = object.clone();
     to_core(&mut core);
     core
@@ -110,35 +113,35 @@ fn core_form(object: &Object) -> Object {
 
 fn field_value(object: &Object, label: &str) -> String {
     if label == "source" {
-        let component = rules::text(object, &[name_in(object, "source"), "component"]);
-        let fallback = rules::text(object, &[name_in(object, "reportingComponent")]);
+        let component = rules::text(object, &[field_name(object, "source"), "component"]);
+        let fallback = rules::text(object, &[field_name(object, "reportingComponent")]);
         return if component.is_empty() { fallback } else { component }.to_owned();
     }
-    // A label of one form may be asked of an object in the other.
+    // A field selector from one group may be evaluated against an object from the other.
     let (head, rest) = label.split_once('.').unwrap_or((label, ""));
     let renamed = RENAMED.iter().find(|(events, core)| *events == head || *core == head);
-    let head = renamed.map_or(head, |(_, core)| name_in(object, core));
+    let head = renamed.map_or(head, |(_, core)| field_name(object, core));
     let path: &[&str] = if rest.is_empty() { &[head] } else { &[head, rest] };
     rules::text(object, path).to_owned()
 }
 
-fn legacy(event: &Object, reporting_name: &str) -> Vec<FieldError> {
+fn validate_legacy(event: &Object, reporting_name: &str) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let namespace = event.namespace();
     let involved = rules::text(event, &["involvedObject", "namespace"]);
-    let is_new = event.get("eventTime").is_some_and(|t| !t.is_null());
-    let agrees = match (is_new, involved.is_empty()) {
+    let is_new_style = event.get("eventTime").is_some_and(|t| !t.is_null());
+    let namespace_matches = match (is_new_style, involved.is_empty()) {
         (false, true) => matches!(namespace, "" | "default"),
         (false, false) => namespace == involved,
         (true, true) => matches!(namespace, "default" | "kube-system"),
         (true, false) => true,
     };
-    if !agrees {
+    if !namespace_matches {
         let detail = "does not match event.namespace";
         errors.push(FieldError::invalid("involvedObject.namespace", involved, detail));
     }
-    if is_new {
-        new_event(event, reporting_name, &mut errors);
+    if is_new_style {
+        validate_new_style(event, reporting_name, &mut errors);
     }
     for message in names::is_dns1123_subdomain(namespace) {
         errors.push(FieldError::invalid("namespace", namespace, message));
@@ -146,8 +149,8 @@ fn legacy(event: &Object, reporting_name: &str) -> Vec<FieldError> {
     errors
 }
 
-/// What an event with `eventTime` must say.
-fn new_event(event: &Object, reporting_name: &str, errors: &mut Vec<FieldError>) {
+/// Validates the fields that are required when `eventTime` is set.
+fn validate_new_style(event: &Object, reporting_name: &str, errors: &mut Vec<FieldError>) {
     let controller = rules::text(event, &["reportingComponent"]);
     if controller.is_empty() {
         errors.push(FieldError::required(reporting_name, ""));
@@ -165,23 +168,23 @@ fn new_event(event: &Object, reporting_name: &str, errors: &mut Vec<FieldError>)
         if text.is_empty() {
             errors.push(FieldError::required(member, ""));
         }
-        too_long(member, text, max, errors);
+        validate_length(member, text, max, errors);
     }
-    too_long("message", rules::text(event, &["message"]), NOTE_MAX, errors);
+    validate_length("message", rules::text(event, &["message"]), NOTE_MAX, errors);
 }
 
-fn too_long(member: &str, text: &str, max: usize, errors: &mut Vec<FieldError>) {
+fn validate_length(member: &str, text: &str, max: usize, errors: &mut Vec<FieldError>) {
     if text.len() > max {
         let detail = format!("can have at most {max} characters");
         errors.push(FieldError::invalid(member, "", detail));
     }
 }
 
-/// The rules of `events.k8s.io/v1`, over the event's core form.
-fn strict(event: &Object) -> Vec<FieldError> {
-    let mut errors = legacy(event, "reportingController");
-    errors.extend(rules::meta(event, true, names::name_is_dns_subdomain));
-    series(event, &mut errors);
+/// Applies the `events.k8s.io/v1` rules to an event that has been converted to the core group.
+fn validate_strict(event: &Object) -> Vec<FieldError> {
+    let mut errors = validate_legacy(event, "reportingController");
+    errors.extend(rules::validate_meta(event, true, names::name_is_dns_subdomain));
+    validate_series(event, &mut errors);
     let is_set = |member: &str| event.get(member).is_some_and(|v| !v.is_null());
     if !is_set("eventTime") {
         errors.push(FieldError::required("eventTime", ""));
@@ -206,7 +209,7 @@ fn strict(event: &Object) -> Vec<FieldError> {
     errors
 }
 
-fn series(event: &Object, errors: &mut Vec<FieldError>) {
+fn validate_series(event: &Object, errors: &mut Vec<FieldError>) {
     let Some(series) = event.get("series").and_then(Value::as_object) else { return };
     if series.get("count").and_then(Value::as_i64).unwrap_or(0) < 2 {
         errors.push(FieldError::invalid("series.count", "", "should be at least 2"));
@@ -216,11 +219,11 @@ fn series(event: &Object, errors: &mut Vec<FieldError>) {
     }
 }
 
-fn strict_update(event: &Object, old: &Object) -> Vec<FieldError> {
-    let mut errors = legacy(event, "reportingController");
-    errors.extend(rules::meta_update(event, old));
+fn validate_strict_update(event: &Object, old: &Object) -> Vec<FieldError> {
+    let mut errors = validate_legacy(event, "reportingController");
+    errors.extend(rules::validate_meta_update(event, old));
     if event.get("series") != old.get("series") {
-        series(event, &mut errors);
+        validate_series(event, &mut errors);
     }
     for member in [
         "involvedObject",

@@ -1,20 +1,20 @@
-//! Namespace (`pkg/registry/core/namespace`). Its deletion, which waits for `spec.finalizers`, is
-//! the write path's.
+//! Namespace (`pkg/registry/core/namespace`). Deletion, which waits for `spec.finalizers`, is
+//! handled in the write path rather than here.
 
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 /// The finalizer that every namespace is created with.
 pub const FINALIZER: &str = "kubernetes";
 /// The label that always holds the namespace's own name.
 pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
-/// Finalizers without a domain that Kubernetes knows (`IsStandardFinalizerName`).
+/// The finalizers that Kubernetes allows without a domain prefix (`IsStandardFinalizerName`).
 const STANDARD_FINALIZERS: [&str; 3] = ["kubernetes", "orphan", "foregroundDeletion"];
 
 pub const STRATEGY: Strategy = Strategy {
@@ -25,9 +25,9 @@ pub const STRATEGY: Strategy = Strategy {
     validate_update,
     field_labels: &["status.phase"],
     field_value: |object, _| rules::text(object, &["status", "phase"]).to_owned(),
-    reset_fields: |sub| if sub == Sub::Status { &[&["spec"]] } else { &[&["status"]] },
+    reset_fields: |sub| if sub == Subresource::Status { &[&["spec"]] } else { &[&["status"]] },
     subresources: &["finalize"],
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
 fn default(object: &mut Object) {
@@ -51,15 +51,15 @@ fn prepare_create(object: &mut Object) {
     }
 }
 
-fn prepare_update(object: &mut Object, old: &Object, sub: Sub) {
+fn prepare_update(object: &mut Object, old: &Object, sub: Subresource) {
     match sub {
-        Sub::Status => rules::keep(object, old, "spec"),
-        Sub::Other("finalize") => rules::keep(object, old, "status"),
+        Subresource::Status => rules::restore(object, old, "spec"),
+        Subresource::Other("finalize") => rules::restore(object, old, "status"),
         _ => {
-            rules::keep(object, old, "status");
-            let kept = old.at(&["spec", "finalizers"]).cloned();
+            rules::restore(object, old, "status");
+            let old_finalizers = old.at(&["spec", "finalizers"]).cloned();
             let spec = object.map_mut(&["spec"]);
-            match kept {
+            match old_finalizers {
                 Some(list) => drop(spec.insert("finalizers".into(), list)),
                 None => drop(spec.remove("finalizers")),
             }
@@ -68,21 +68,21 @@ fn prepare_update(object: &mut Object, old: &Object, sub: Sub) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::meta(object, false, names::name_is_dns_label);
+    let mut errors = rules::validate_meta(object, false, names::name_is_dns_label);
     for finalizer in rules::list(object, &["spec", "finalizers"]) {
         validate_finalizer(finalizer, "spec.finalizers", &mut errors);
     }
     errors
 }
 
-fn validate_update(object: &Object, old: &Object, sub: Sub) -> Vec<FieldError> {
+fn validate_update(object: &Object, old: &Object, sub: Subresource) -> Vec<FieldError> {
     let mut errors = Vec::new();
-    if sub == Sub::Main {
+    if sub == Subresource::Main {
         errors.extend(validate(object));
     }
-    errors.extend(rules::meta_update(object, old));
+    errors.extend(rules::validate_meta_update(object, old));
     match sub {
-        Sub::Status => {
+        Subresource::Status => {
             let phase = rules::text(object, &["status", "phase"]);
             let (want, detail) = if object.is_deleting() {
                 ("Terminating", "may only be 'Terminating' if `deletionTimestamp` is not empty")
@@ -93,11 +93,13 @@ fn validate_update(object: &Object, old: &Object, sub: Sub) -> Vec<FieldError> {
                 errors.push(FieldError::invalid("status.Phase", phase, detail));
             }
         }
-        Sub::Other("finalize") => {
+        Subresource::Other("finalize") => {
             let path = Path::Root.child("spec");
             let path = path.child("finalizers");
-            for (at, finalizer) in rules::list(object, &["spec", "finalizers"]).iter().enumerate() {
-                validate_finalizer(finalizer, path.index(at), &mut errors);
+            for (index, finalizer) in
+                rules::list(object, &["spec", "finalizers"]).iter().enumerate()
+            {
+                validate_finalizer(finalizer, path.index(index), &mut errors);
             }
         }
         _ => {}

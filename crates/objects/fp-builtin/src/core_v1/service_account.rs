@@ -2,10 +2,10 @@
 
 use fp_object::field::FieldError;
 use fp_object::{Object, names};
-use fp_schema::{Strategy, Sub};
+use fp_schema::{Strategy, Subresource};
 
 use crate::rules;
-use crate::strategy::PLAIN;
+use crate::strategy::DEFAULT_STRATEGY;
 
 pub const STRATEGY: Strategy = Strategy {
     prepare_create,
@@ -13,10 +13,10 @@ pub const STRATEGY: Strategy = Strategy {
     validate,
     validate_update,
     subresources: &["token"],
-    ..PLAIN
+    ..DEFAULT_STRATEGY
 };
 
-/// Of a secret's reference only the name is kept.
+/// Strips everything but the name from secret references.
 fn prepare_create(object: &mut Object) {
     for secret in rules::objects_mut(object, "secrets") {
         secret.retain(|key, _| key == "name");
@@ -24,11 +24,11 @@ fn prepare_create(object: &mut Object) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    rules::meta(object, true, names::name_is_dns_subdomain)
+    rules::validate_meta(object, true, names::name_is_dns_subdomain)
 }
 
-fn validate_update(object: &Object, old: &Object, _sub: Sub) -> Vec<FieldError> {
-    let mut errors = rules::meta_update(object, old);
+fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<FieldError> {
+    let mut errors = rules::validate_meta_update(object, old);
     errors.extend(validate(object));
     errors
 }

@@ -1,8 +1,8 @@
-//! The stored form of a CRD: JSON of `apiextensions.k8s.io/v1beta1`, members in Go's order
-//! (`apiextensions/v1/conversion.go`, `apiextensions/v1beta1/defaults.go`).
+//! Converts CRDs to and from their storage format, which is `apiextensions.k8s.io/v1beta1` JSON in
+//! Go's field order (`apiextensions/v1/conversion.go`, `apiextensions/v1beta1/defaults.go`).
 //!
-//! What all versions share (schema, columns, subresources, selectable fields) stands at the top of
-//! `spec` there, and the webhook's members stand beside the conversion strategy.
+//! In v1beta1, the schema, columns, subresources and selectable fields move up to `spec` if all
+//! versions share them. The webhook fields are directly under `spec.conversion`.
 
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, json as json_text, proto};
@@ -14,7 +14,7 @@ use crate::tables::{apiextensions, apiextensions_v1beta1};
 const V1: &str = "apiextensions.k8s.io/v1";
 const V1BETA1: &str = "apiextensions.k8s.io/v1beta1";
 
-/// The member of a version and the member of `spec` that stands for all versions.
+/// The fields that can move up to `spec`, as (name in a version, name in `spec`).
 const SHARED: [(&str, &str); 4] = [
     ("subresources", "subresources"),
     ("schema", "validation"),
@@ -22,11 +22,11 @@ const SHARED: [(&str, &str); 4] = [
     ("selectableFields", "selectableFields"),
 ];
 
-/// Why stored bytes are no CRD.
+/// An error from converting a CRD to or from its storage format.
 #[derive(Debug)]
 pub enum Error {
     Json(json_text::Error),
-    Shape(proto::Error),
+    InvalidField(proto::Error),
 }
 
 impl std::fmt::Display for Error {
@@ -39,15 +39,15 @@ impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Json(error) => Some(error),
-            Self::Shape(error) => Some(error),
+            Self::InvalidField(error) => Some(error),
         }
     }
 }
 
-/// The bytes that Kubernetes would store for a v1 CRD.
+/// Encodes a v1 CRD exactly as Kubernetes would store it.
 ///
 /// # Errors
-/// A member of another type than the Go field has.
+/// Fails if a member does not match the type of its Go field.
 pub fn encode_stored(crd: &Object) -> Result<Vec<u8>, Error> {
     let stored = to_storage(crd)?;
     let mut bytes = proto::to_json(&apiextensions_v1beta1::CUSTOM_RESOURCE_DEFINITION, &stored);
@@ -55,15 +55,16 @@ pub fn encode_stored(crd: &Object) -> Result<Vec<u8>, Error> {
     Ok(bytes)
 }
 
-/// The v1 CRD of stored bytes.
+/// Decodes stored bytes into a v1 CRD.
 ///
 /// # Errors
-/// Bytes that are no JSON object, or a member of another type than the Go field has.
+/// Fails if the bytes are not a JSON object, or if a member does not match the type of its Go
+/// field.
 pub fn decode_stored(bytes: &[u8]) -> Result<Object, Error> {
     from_storage(&json_text::decode(bytes).map_err(Error::Json)?.object)
 }
 
-/// A v1 CRD in its v1beta1 form.
+/// Converts a v1 CRD to v1beta1.
 pub fn to_storage(crd: &Object) -> Result<Object, Error> {
     let mut out = crd.clone();
     out.insert("apiVersion".into(), V1BETA1.into());
@@ -72,8 +73,8 @@ pub fn to_storage(crd: &Object) -> Result<Object, Error> {
         let name = first.get("name").cloned().unwrap_or_default();
         spec.insert("version".into(), name);
     }
-    for (of_version, of_spec) in SHARED {
-        hoist(spec, of_version, of_spec);
+    for (version_key, spec_key) in SHARED {
+        hoist(spec, version_key, spec_key);
     }
     rename_column_paths(spec, "jsonPath", "JSONPath");
     if let Some(conversion) = rules::object_mut(spec, "conversion")
@@ -85,20 +86,20 @@ pub fn to_storage(crd: &Object) -> Result<Object, Error> {
     }
     rules::set_default(spec, "preserveUnknownFields", false);
     proto::conform(&apiextensions_v1beta1::CUSTOM_RESOURCE_DEFINITION, &out, &mut Vec::new())
-        .map_err(Error::Shape)
+        .map_err(Error::InvalidField)
 }
 
-/// A v1beta1 CRD, with v1beta1's defaults, in its v1 form.
+/// Applies the v1beta1 defaults to a stored CRD and converts it to v1.
 pub fn from_storage(stored: &Object) -> Result<Object, Error> {
     let mut out = stored.clone();
     out.insert("apiVersion".into(), V1.into());
     let spec = out.map_mut(&["spec"]);
     default_v1beta1(spec);
     spec.remove("version");
-    for (of_version, of_spec) in SHARED {
-        let Some(shared) = spec.remove(of_spec).filter(|v| !v.is_null()) else { continue };
+    for (version_key, spec_key) in SHARED {
+        let Some(shared) = spec.remove(spec_key).filter(|v| !v.is_null()) else { continue };
         for version in rules::objects_mut(spec, "versions") {
-            version.insert(of_version.into(), shared.clone());
+            version.insert(version_key.into(), shared.clone());
         }
     }
     rename_column_paths(spec, "JSONPath", "jsonPath");
@@ -116,7 +117,7 @@ pub fn from_storage(stored: &Object) -> Result<Object, Error> {
         }
     }
     proto::conform(&apiextensions::CUSTOM_RESOURCE_DEFINITION, &out, &mut Vec::new())
-        .map_err(Error::Shape)
+        .map_err(Error::InvalidField)
 }
 
 fn default_v1beta1(spec: &mut Object) {
@@ -139,30 +140,30 @@ fn default_v1beta1(spec: &mut Object) {
     }
 }
 
-/// Moves a member that is the same in all versions to `spec`. Absent equals empty, as in
-/// Kubernetes' semantic equality.
-fn hoist(spec: &mut Object, of_version: &str, of_spec: &str) {
-    let held = |version: &Value| -> Option<Value> {
-        let value = version.get(of_version)?;
+/// Moves a member to `spec` if it is identical in all versions. Missing and empty values are equal,
+/// as in Kubernetes' semantic equality.
+fn hoist(spec: &mut Object, version_key: &str, spec_key: &str) {
+    let value_in = |version: &Value| -> Option<Value> {
+        let value = version.get(version_key)?;
         let is_empty = value.is_null() || value.as_array().is_some_and(Vec::is_empty);
         (!is_empty).then(|| value.clone())
     };
     let versions = rules::list(spec, &["versions"]);
-    let Some(first) = versions.first().map(held) else { return };
-    if !versions[1..].iter().all(|version| held(version) == first) {
+    let Some(first) = versions.first().map(value_in) else { return };
+    if !versions[1..].iter().all(|version| value_in(version) == first) {
         return;
     }
     for version in rules::objects_mut(spec, "versions") {
-        version.remove(of_version);
+        version.remove(version_key);
     }
     if let Some(shared) = first {
-        spec.insert(of_spec.into(), shared);
+        spec.insert(spec_key.into(), shared);
     }
 }
 
 fn rename_column_paths(spec: &mut Object, from: &str, to: &str) {
-    fn rename(holder: &mut Object, from: &str, to: &str) {
-        for column in rules::objects_mut(holder, "additionalPrinterColumns") {
+    fn rename(parent: &mut Object, from: &str, to: &str) {
+        for column in rules::objects_mut(parent, "additionalPrinterColumns") {
             if let Some(path) = column.remove(from) {
                 column.insert(to.into(), path);
             }

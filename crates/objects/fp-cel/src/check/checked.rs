@@ -6,46 +6,46 @@ use crate::function::Overload;
 use crate::syntax::ast::{Ast, Id};
 use crate::types::Type;
 
-/// A variable that the expression may name.
+/// A variable that is available to the expression.
 #[derive(Clone, Debug)]
 pub struct Variable {
     pub name: &'static str,
     pub ty: Type,
 }
 
-/// What a node refers to.
+/// The variable, type or function that a node refers to.
 #[derive(Clone, Debug, Default)]
 pub enum Ref {
     #[default]
     None,
-    /// A variable of the caller, by index.
+    /// The index of a caller-provided variable.
     Global(usize),
-    /// A variable of a comprehension, by its slot.
+    /// The register that holds a comprehension variable.
     Local(usize),
     Type(Type),
     Call(Box<Callee>),
 }
 
-/// The overloads that fit a call.
+/// The overloads that match a call.
 #[derive(Clone, Debug)]
 pub struct Callee {
     pub function: Arc<str>,
     pub overloads: Vec<&'static Overload>,
-    /// The target of the call is part of the function's name, and no argument.
+    /// The call's target is a namespace (as in `sets.contains`) rather than an argument.
     pub namespaced: bool,
 }
 
-/// A tree with the types and references of its nodes, by their index.
+/// An AST with the type and reference of each node, indexed by node ID.
 #[derive(Debug)]
-pub struct Checked {
+pub struct CheckedAst {
     pub ast: Ast,
     pub types: Vec<Type>,
     pub refs: Vec<Ref>,
-    /// How many slots the variables of comprehensions need at once.
-    pub n_slots: usize,
+    /// The maximum number of comprehension variables that are in scope at the same time.
+    pub n_registers: usize,
 }
 
-impl Checked {
+impl CheckedAst {
     pub fn ty(&self, id: Id) -> &Type {
         &self.types[id.0 as usize]
     }

@@ -1,46 +1,48 @@
-//! Calls of `format` on literals: clauses and types are compared before anything is evaluated
-//! (`ext/formatting.go`). Members of literals below such a call may differ in type.
+//! Checks the clauses of a literal `format` call against its argument types at compile time
+//! (`ext/formatting.go`). List and map literals inside such a call may have mixed element types.
 
-use super::checked::Checked;
+use super::checked::CheckedAst;
 use crate::issue::Issues;
 use crate::library::{Clause, Piece, walk_format};
-use crate::syntax::ast::{Ast, Id, Kind, Literal};
+use crate::syntax::ast::{Ast, ExprKind, Id, Literal};
 use crate::types::Type;
 
-/// Tells what is wrong with a call, the first thing only.
-pub fn validate(checked: &Checked, id: Id, issues: &mut Issues) {
-    let Kind::Call { function, target: Some(target), args } = checked.ast.kind(id) else { return };
-    let (Kind::Literal(Literal::String(format)), [args]) = (checked.ast.kind(*target), &**args)
+/// Reports the first error in a `format` call.
+pub fn validate(checked: &CheckedAst, id: Id, issues: &mut Issues) {
+    let ExprKind::Call { function, target: Some(target), args } = checked.ast.kind(id) else {
+        return;
+    };
+    let (ExprKind::Literal(Literal::String(format)), [args]) = (checked.ast.kind(*target), &**args)
     else {
         return;
     };
-    let Kind::List { items } = checked.ast.kind(*args) else { return };
+    let ExprKind::List { items } = checked.ast.kind(*args) else { return };
     if **function != *"format" {
         return;
     }
-    let mut wrong = id;
-    let walked = walk_format(format, items.len(), true, |piece| {
+    let mut error_node = id;
+    let result = walk_format(format, items.len(), true, |piece| {
         let Piece::Clause(clause, index) = piece else { return Ok(()) };
         let arg = items[index].value;
-        // Within lists and maps, the member that is wrong is told.
-        let found = if clause == Clause::Text { unprintable(checked, arg) } else { Some(arg) };
-        let Some(id) = found.filter(|id| !takes(clause, checked.ty(*id))) else { return Ok(()) };
-        wrong = id;
+        // For a list or map, report the offending element.
+        let found = if clause == Clause::Text { find_unprintable(checked, arg) } else { Some(arg) };
+        let Some(id) = found.filter(|id| !accepts(clause, checked.ty(*id))) else { return Ok(()) };
+        error_node = id;
         let name = checked.ty(id).name();
-        Err(format!("error during formatting: {}, was given {name}", clause.takes()))
+        Err(format!("error during formatting: {}, was given {name}", clause.type_error_message()))
     });
-    match walked {
+    match result {
         Ok(n_used) if n_used < items.len() => {
             let counts = format!("(expected {n_used}, got {})", items.len());
-            let why = format!("too many arguments supplied to string.format {counts}");
-            issues.push(Some(checked.ast.node(id).at), why);
+            let reason = format!("too many arguments supplied to string.format {counts}");
+            issues.push(Some(checked.ast.node(id).offset), reason);
         }
         Ok(_) => {}
-        Err(why) => issues.push(Some(checked.ast.node(wrong).at), why),
+        Err(reason) => issues.push(Some(checked.ast.node(error_node).offset), reason),
     }
 }
 
-fn takes(clause: Clause, ty: &Type) -> bool {
+fn accepts(clause: Clause, ty: &Type) -> bool {
     use Type::{Bool, Bytes, Double, Dyn, Int, String, Uint};
     match clause {
         _ if matches!(ty, Dyn) => true,
@@ -59,53 +61,57 @@ fn takes(clause: Clause, ty: &Type) -> bool {
                 | Type::Null
         ),
         Clause::Decimal | Clause::Octal => matches!(ty, Int | Uint),
-        // A text may say that it is no number, or infinite.
+        // The strings "NaN", "Infinity" and "-Infinity" are valid here.
         Clause::Fixed(_) | Clause::Scientific(_) => matches!(ty, Double | String),
         Clause::Binary => matches!(ty, Int | Uint | Bool),
         Clause::Hex { .. } => matches!(ty, Int | Uint | String | Bytes),
     }
 }
 
-/// The first literal member, or the value itself, that has no text. The depth is the parser's.
-fn unprintable(checked: &Checked, id: Id) -> Option<Id> {
-    if !takes(Clause::Text, checked.ty(id)) {
+/// Returns the first node that `%s` cannot format: either `id` itself or one of its literal
+/// elements. The parser's depth limit bounds the recursion.
+fn find_unprintable(checked: &CheckedAst, id: Id) -> Option<Id> {
+    if !accepts(Clause::Text, checked.ty(id)) {
         return Some(id);
     }
     match checked.ast.kind(id) {
-        Kind::List { items } => items.iter().find_map(|item| unprintable(checked, item.value)),
-        Kind::Map { entries } => entries.iter().find_map(|entry| {
-            unprintable(checked, entry.key).or_else(|| unprintable(checked, entry.value))
+        ExprKind::List { items } => {
+            items.iter().find_map(|item| find_unprintable(checked, item.value))
+        }
+        ExprKind::Map { entries } => entries.iter().find_map(|entry| {
+            find_unprintable(checked, entry.key).or_else(|| find_unprintable(checked, entry.value))
         }),
         _ => None,
     }
 }
 
-/// For each node, whether it lies below a call of `format`.
-pub fn exempt(ast: &Ast) -> Vec<bool> {
+/// Returns, for each node, whether it is inside a `format` call.
+pub fn nodes_in_format_calls(ast: &Ast) -> Vec<bool> {
     let mut exempt = vec![false; ast.len()];
     let mut seen = vec![false; ast.len()];
-    let mut open = vec![(ast.root, false)];
-    while let Some((id, below)) = open.pop() {
-        let at = id.0 as usize;
-        if seen[at] && exempt[at] >= below {
+    let mut stack = vec![(ast.root, false)];
+    while let Some((id, in_format)) = stack.pop() {
+        let index = id.0 as usize;
+        if seen[index] && exempt[index] >= in_format {
             continue;
         }
-        seen[at] = true;
-        exempt[at] |= below;
+        seen[index] = true;
+        exempt[index] |= in_format;
         let kind = ast.kind(id);
-        let below = below || matches!(kind, Kind::Call { function, .. } if **function == *"format");
-        let mut push = |id: &Id| open.push((*id, below));
+        let in_format =
+            in_format || matches!(kind, ExprKind::Call { function, .. } if **function == *"format");
+        let mut push = |id: &Id| stack.push((*id, in_format));
         match kind {
-            Kind::Literal(_) | Kind::Ident(_) => {}
-            Kind::Select { operand, .. } => push(operand),
-            Kind::Call { target, args, .. } => target.iter().chain(args).for_each(push),
-            Kind::List { items } => items.iter().for_each(|item| push(&item.value)),
-            Kind::Map { entries } => entries.iter().for_each(|entry| {
+            ExprKind::Literal(_) | ExprKind::Ident(_) => {}
+            ExprKind::Select { operand, .. } => push(operand),
+            ExprKind::Call { target, args, .. } => target.iter().chain(args).for_each(push),
+            ExprKind::List { items } => items.iter().for_each(|item| push(&item.value)),
+            ExprKind::Map { entries } => entries.iter().for_each(|entry| {
                 push(&entry.key);
                 push(&entry.value);
             }),
-            Kind::Struct { fields, .. } => fields.iter().for_each(|(_, value)| push(value)),
-            Kind::Comprehension(c) => {
+            ExprKind::Struct { fields, .. } => fields.iter().for_each(|(_, value)| push(value)),
+            ExprKind::Comprehension(c) => {
                 [c.range, c.init, c.condition, c.step, c.result].iter().for_each(push);
             }
         }

@@ -1,30 +1,33 @@
-//! What can be told of literals before anything is evaluated (`cel/validator.go`).
+//! Validates literals at compile time (`cel/validator.go`).
 
 use fp_go::duration;
 use fp_go::regexp::{Patterns, TOO_LARGE};
 
-use super::checked::Checked;
+use super::checked::CheckedAst;
 use super::formats;
 use crate::issue::Issues;
-use crate::syntax::ast::{Id, Kind, Literal};
+use crate::syntax::ast::{ExprKind, Id, Literal};
 use crate::types::Type;
 use crate::value::time::{MAX_SECS, MIN_SECS, parse_timestamp};
 
-/// Tells what is wrong with one node.
-type Check<'c> = &'c dyn Fn(&Checked, Id, &mut Issues);
+/// A function that reports the issues in one node.
+type Check<'c> = &'c dyn Fn(&CheckedAst, Id, &mut Issues);
 
-/// Durations, timestamps, regular expressions, containers whose members differ in type, formats.
-pub fn validate(checked: &Checked, compiled: &Patterns, issues: &mut Issues) {
-    let patterns =
-        |checked: &Checked, id: Id, issues: &mut Issues| patterns(checked, id, compiled, issues);
-    let exempt = formats::exempt(&checked.ast);
-    let members = |checked: &Checked, id: Id, issues: &mut Issues| {
+/// Validates durations, timestamps, regular expressions, the element types of lists and maps, and
+/// format strings.
+pub fn validate(checked: &CheckedAst, compiled: &Patterns, issues: &mut Issues) {
+    let patterns = |checked: &CheckedAst, id: Id, issues: &mut Issues| {
+        check_pattern(checked, id, compiled, issues)
+    };
+    let exempt = formats::nodes_in_format_calls(&checked.ast);
+    let members = |checked: &CheckedAst, id: Id, issues: &mut Issues| {
         if !exempt[id.0 as usize] {
-            lists(checked, id, issues);
-            maps(checked, id, issues);
+            check_list(checked, id, issues);
+            check_map(checked, id, issues);
         }
     };
-    let checks: [Check<'_>; 5] = [&durations, &timestamps, &patterns, &members, &formats::validate];
+    let checks: [Check<'_>; 5] =
+        [&check_duration, &check_timestamp, &patterns, &members, &formats::validate];
     for check in checks {
         for n in 0..checked.ast.len() as u32 {
             check(checked, Id(n), issues);
@@ -32,84 +35,92 @@ pub fn validate(checked: &Checked, compiled: &Patterns, issues: &mut Issues) {
     }
 }
 
-/// The literal first argument of a call of this function.
-fn argument<'c>(checked: &'c Checked, id: Id, of: &str) -> Option<(Id, &'c Literal)> {
-    let Kind::Call { function, args, .. } = checked.ast.kind(id) else { return None };
-    let arg = *args.first().filter(|_| **function == *of)?;
+/// Returns the first argument of a call to `name`, if it is a literal.
+fn literal_argument<'c>(checked: &'c CheckedAst, id: Id, name: &str) -> Option<(Id, &'c Literal)> {
+    let ExprKind::Call { function, args, .. } = checked.ast.kind(id) else { return None };
+    let arg = *args.first().filter(|_| **function == *name)?;
     match checked.ast.kind(arg) {
-        Kind::Literal(literal) => Some((arg, literal)),
+        ExprKind::Literal(literal) => Some((arg, literal)),
         _ => None,
     }
 }
 
-fn invalid(checked: &Checked, arg: Id, function: &str, issues: &mut Issues) {
-    issues.push(Some(checked.ast.node(arg).at), format!("invalid {function} argument"));
+fn report_invalid(checked: &CheckedAst, arg: Id, function: &str, issues: &mut Issues) {
+    issues.push(Some(checked.ast.node(arg).offset), format!("invalid {function} argument"));
 }
 
-fn durations(checked: &Checked, id: Id, issues: &mut Issues) {
-    if let Some((arg, Literal::String(text))) = argument(checked, id, "duration")
+fn check_duration(checked: &CheckedAst, id: Id, issues: &mut Issues) {
+    if let Some((arg, Literal::String(text))) = literal_argument(checked, id, "duration")
         && duration::parse(text).is_err()
     {
-        invalid(checked, arg, "duration", issues);
+        report_invalid(checked, arg, "duration", issues);
     }
 }
 
-fn timestamps(checked: &Checked, id: Id, issues: &mut Issues) {
-    let Some((arg, literal)) = argument(checked, id, "timestamp") else { return };
-    let holds = match literal {
+fn check_timestamp(checked: &CheckedAst, id: Id, issues: &mut Issues) {
+    let Some((arg, literal)) = literal_argument(checked, id, "timestamp") else { return };
+    let is_valid = match literal {
         Literal::String(text) => parse_timestamp(text).flatten().is_some(),
         Literal::Int(secs) => (MIN_SECS..=MAX_SECS).contains(secs),
         _ => true,
     };
-    if !holds {
-        invalid(checked, arg, "timestamp", issues);
+    if !is_valid {
+        report_invalid(checked, arg, "timestamp", issues);
     }
 }
 
-fn patterns(checked: &Checked, id: Id, compiled: &Patterns, issues: &mut Issues) {
-    let Some((arg, Literal::String(text))) = argument(checked, id, "matches") else { return };
+fn check_pattern(checked: &CheckedAst, id: Id, compiled: &Patterns, issues: &mut Issues) {
+    let Some((arg, Literal::String(text))) = literal_argument(checked, id, "matches") else {
+        return;
+    };
     match compiled.compile(text) {
         Ok(_) => {}
-        Err(_) if compiled.budget().is_spent() => {
-            issues.push(Some(checked.ast.node(arg).at), TOO_LARGE);
+        Err(_) if compiled.budget().is_exhausted() => {
+            issues.push(Some(checked.ast.node(arg).offset), TOO_LARGE);
         }
-        Err(_) => invalid(checked, arg, "matches", issues),
+        Err(_) => report_invalid(checked, arg, "matches", issues),
     }
 }
 
-/// The type of a member, of an optional one what is in it.
-fn member(checked: &Checked, id: Id, optional: bool) -> &Type {
+/// Returns an element's type, unwrapped if the element is marked as optional.
+fn element_type(checked: &CheckedAst, id: Id, optional: bool) -> &Type {
     match checked.ty(id) {
         Type::Optional(inner) if optional => inner,
         ty => ty,
     }
 }
 
-/// Tells of a member that differs; true if it does.
-fn differs(checked: &Checked, first: &Type, id: Id, ty: &Type, issues: &mut Issues) -> bool {
+/// Reports an issue and returns true if `ty` differs from `first`.
+fn report_if_different(
+    checked: &CheckedAst,
+    first: &Type,
+    id: Id,
+    ty: &Type,
+    issues: &mut Issues,
+) -> bool {
     let same = first.is_exactly(ty);
     if !same {
         let message = format!("expected type '{first}' but found '{ty}'");
-        issues.push(Some(checked.ast.node(id).at), message);
+        issues.push(Some(checked.ast.node(id).offset), message);
     }
     !same
 }
 
-fn lists(checked: &Checked, id: Id, issues: &mut Issues) {
-    let Kind::List { items } = checked.ast.kind(id) else { return };
-    let mut types = items.iter().map(|i| (i.value, member(checked, i.value, i.optional)));
+fn check_list(checked: &CheckedAst, id: Id, issues: &mut Issues) {
+    let ExprKind::List { items } = checked.ast.kind(id) else { return };
+    let mut types = items.iter().map(|i| (i.value, element_type(checked, i.value, i.optional)));
     let Some((_, first)) = types.next() else { return };
-    // One is told for each list.
-    let _ = types.any(|(id, ty)| differs(checked, first, id, ty, issues));
+    // Only report the first mismatch in a list.
+    let _ = types.any(|(id, ty)| report_if_different(checked, first, id, ty, issues));
 }
 
-fn maps(checked: &Checked, id: Id, issues: &mut Issues) {
-    let Kind::Map { entries } = checked.ast.kind(id) else { return };
+fn check_map(checked: &CheckedAst, id: Id, issues: &mut Issues) {
+    let ExprKind::Map { entries } = checked.ast.kind(id) else { return };
     let Some(first) = entries.first() else { return };
-    let (key, value) = (checked.ty(first.key), member(checked, first.value, first.optional));
+    let (key, value) = (checked.ty(first.key), element_type(checked, first.value, first.optional));
     for entry in &entries[1..] {
-        differs(checked, key, entry.key, checked.ty(entry.key), issues);
-        let ty = member(checked, entry.value, entry.optional);
-        differs(checked, value, entry.value, ty, issues);
+        report_if_different(checked, key, entry.key, checked.ty(entry.key), issues);
+        let ty = element_type(checked, entry.value, entry.optional);
+        report_if_different(checked, value, entry.value, ty, issues);
     }
 }

@@ -1,30 +1,30 @@
-//! Which types agree, and what follows for open parameters (`checker/types.go`).
+//! Type unification: checks assignability and infers type variables (`checker/types.go`).
 
 use std::cell::Cell;
 
 use crate::types::Type;
 
-/// How many types may be visited for one expression. Parameters that stand for types with
-/// parameters can make types of any size.
+/// The maximum number of types visited for one expression. Substituting nested type variables can
+/// produce arbitrarily large types.
 const STEPS_MAX: usize = 5_000_000;
 
-/// What the fresh parameters stand for.
+/// The bindings of type variables.
 #[derive(Debug, Default)]
 pub struct Mapping {
     n_steps: Cell<usize>,
-    /// By the number of the parameter.
+    /// The type that each variable is bound to, indexed by variable number.
     bound: Vec<Option<Type>>,
-    /// What was bound before, to take back what an attempt has bound.
-    log: Vec<(u32, Option<Type>)>,
+    /// The previous bindings, used to undo a failed unification.
+    undo_log: Vec<(u32, Option<Type>)>,
 }
 
 impl Mapping {
-    /// Whether more was asked than an expression may; the answers are of no use then.
+    /// Returns whether [`STEPS_MAX`] was exceeded, in which case all results are unreliable.
     pub fn is_exhausted(&self) -> bool {
         self.n_steps.get() > STEPS_MAX
     }
 
-    fn step(&self) -> bool {
+    fn step_exceeds_limit(&self) -> bool {
         self.n_steps.set(self.n_steps.get() + 1);
         self.is_exhausted()
     }
@@ -45,32 +45,32 @@ impl Mapping {
         if let Type::Fresh(n) = parameter
             && let Some(bound) = self.bound.get_mut(*n as usize)
         {
-            self.log.push((*n, bound.replace(to)));
+            self.undo_log.push((*n, bound.replace(to)));
         }
     }
 
-    /// Whether `from` can stand where `to` is expected. Parameters are bound only if so.
+    /// Returns whether `from` is assignable to `to`. Type variables are only bound on success.
     pub fn assignable(&mut self, from: &Type, to: &Type) -> bool {
         self.assignable_all(std::slice::from_ref(from), std::slice::from_ref(to))
     }
 
     pub fn assignable_all(&mut self, from: &[Type], to: &[Type]) -> bool {
-        self.log.clear();
-        let agree = from.len() == to.len() && from.iter().zip(to).all(|(a, b)| self.agrees(a, b));
-        if !agree {
-            while let Some((n, before)) = self.log.pop() {
+        self.undo_log.clear();
+        let unified = from.len() == to.len() && from.iter().zip(to).all(|(a, b)| self.unify(a, b));
+        if !unified {
+            while let Some((n, before)) = self.undo_log.pop() {
                 self.bound[n as usize] = before;
             }
         }
-        agree
+        unified
     }
 
-    fn agrees(&mut self, a: &Type, b: &Type) -> bool {
-        if self.step() {
+    fn unify(&mut self, a: &Type, b: &Type) -> bool {
+        if self.step_exceeds_limit() {
             return false;
         }
         if matches!(b, Type::Fresh(_)) {
-            let (valid, bound) = self.substitutes(a, b);
+            let (valid, bound) = self.try_bind(a, b);
             if valid {
                 return true;
             }
@@ -79,23 +79,23 @@ impl Mapping {
             }
         }
         if matches!(a, Type::Fresh(_)) {
-            return self.substitutes(b, a).0;
+            return self.try_bind(b, a).0;
         }
         match (a, b) {
             (Type::Dyn | Type::Error, _) | (_, Type::Dyn | Type::Error) => true,
             (Type::Null, other) | (other, Type::Null) => is_nullable(other),
             (Type::Type(_), Type::Type(_)) => true,
             (Type::List(a), Type::List(b)) | (Type::Optional(a), Type::Optional(b)) => {
-                self.agrees(a, b)
+                self.unify(a, b)
             }
-            (Type::Map(a), Type::Map(b)) => self.agrees(&a.0, &b.0) && self.agrees(&a.1, &b.1),
+            (Type::Map(a), Type::Map(b)) => self.unify(&a.0, &b.0) && self.unify(&a.1, &b.1),
             (a, b) => a.is_exactly(b),
         }
     }
 
-    /// Whether the parameter `parameter` can stand for `ty`, and whether it stands for something
-    /// already.
-    fn substitutes(&mut self, ty: &Type, parameter: &Type) -> (bool, bool) {
+    /// Tries to bind `parameter` to `ty`. Returns whether that succeeded, and whether `parameter`
+    /// was already bound.
+    fn try_bind(&mut self, ty: &Type, parameter: &Type) -> (bool, bool) {
         if ty.is_exactly(parameter) {
             return (true, true);
         }
@@ -103,7 +103,7 @@ impl Mapping {
             if ty.is_exactly(&bound) {
                 return (true, true);
             }
-            if !self.agrees(ty, &bound) {
+            if !self.unify(ty, &bound) {
                 return (false, true);
             }
             let general = most_general(ty, &bound);
@@ -119,9 +119,9 @@ impl Mapping {
         (false, false)
     }
 
-    /// Whether a parameter does not occur within a type.
+    /// The occurs check: returns true if `parameter` does not appear in `within`.
     fn is_free_of(&self, parameter: &Type, within: &Type) -> bool {
-        if self.step() {
+        if self.step_exceeds_limit() {
             return false;
         }
         if parameter.is_exactly(within) {
@@ -133,9 +133,10 @@ impl Mapping {
         within.params().into_iter().all(|inner| self.is_free_of(parameter, inner))
     }
 
-    /// Parameters replaced by what they stand for; with `to_dyn` the unbound ones by `dyn`.
+    /// Replaces type variables with their bindings. If `to_dyn` is set, unbound variables become
+    /// `dyn`.
     pub fn substitute(&self, ty: &Type, to_dyn: bool) -> Type {
-        if self.step() {
+        if self.step_exceeds_limit() {
             return Type::Error;
         }
         match ty {
@@ -154,7 +155,7 @@ impl Mapping {
         }
     }
 
-    /// A signature's types with its own parameters made fresh.
+    /// Replaces the type parameters of a signature with fresh type variables.
     pub fn instantiate(&mut self, types: &[Type]) -> Vec<Type> {
         let mut names = Vec::new();
         types.iter().map(|ty| self.with_fresh(ty, &mut names)).collect()
@@ -193,7 +194,7 @@ fn is_nullable(ty: &Type) -> bool {
     )
 }
 
-/// The less specific of two types that agree.
+/// Returns the less specific of two compatible types.
 pub fn most_general(a: &Type, b: &Type) -> Type {
     if is_equal_or_less_specific(a, b) { a.clone() } else { b.clone() }
 }

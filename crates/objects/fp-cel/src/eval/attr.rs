@@ -1,23 +1,24 @@
-//! Variables and what is selected of them.
+//! Evaluates variables, field selections and indexing.
 
-use super::{Out, Run};
+use super::{EvalResult, Evaluator};
 use crate::cost::SELECT_AND_IDENT;
 use crate::error::EvalError;
-use crate::plan::{Attr, Base, By, Qualifier};
+use crate::plan::{Attr, Base, Qualifier, Selector};
 use crate::value::{List, Map, Val, read};
 
-impl<'a> Run<'a> {
-    /// The value of an attribute. A conditional one costs what its parts do.
-    pub(super) fn attr(&mut self, attr: &'a Attr) -> Out<'a> {
+impl<'a> Evaluator<'a> {
+    /// Evaluates an attribute. A conditional has no cost beyond that of its operands.
+    pub(super) fn attr(&mut self, attr: &'a Attr) -> EvalResult<'a> {
         let out = self.resolve(attr);
         match attr.base {
             Base::Conditional(_) => out,
-            _ => self.paid(out, SELECT_AND_IDENT),
+            _ => self.with_cost(out, SELECT_AND_IDENT),
         }
     }
 
-    /// Whether the last selection finds something. It costs what its selections do.
-    pub(super) fn has(&mut self, attr: &'a Attr) -> Out<'a> {
+    /// Evaluates `has()`: returns whether the last selection exists. Only the selections are
+    /// charged.
+    pub(super) fn eval_has(&mut self, attr: &'a Attr) -> EvalResult<'a> {
         let Some((last, first)) = attr.qualifiers.split_last() else {
             return Err(EvalError::no_such_overload());
         };
@@ -31,19 +32,19 @@ impl<'a> Run<'a> {
         Ok(Val::Bool(found.is_some()))
     }
 
-    fn base(&mut self, base: &'a Base) -> Out<'a> {
+    fn base(&mut self, base: &'a Base) -> EvalResult<'a> {
         match base {
-            Base::Global(at) => {
-                self.globals.get(*at).cloned().ok_or_else(|| EvalError::new("no such attribute(s)"))
+            Base::Global(i) => {
+                self.globals.get(*i).cloned().ok_or_else(|| EvalError::new("no such attribute(s)"))
             }
-            Base::Local(slot) => self.slot(*slot),
-            Base::Bound(slot, bind) => {
-                if self.slots[*slot].is_none() {
+            Base::Local(register) => self.register(*register),
+            Base::Bound(register, bind) => {
+                if self.registers[*register].is_none() {
                     let binds = self.binds;
                     let out = self.eval(&binds[*bind]);
-                    self.slots[*slot] = Some(out);
+                    self.registers[*register] = Some(out);
                 }
-                self.slot(*slot)
+                self.register(*register)
             }
             Base::Value(plan) => self.eval(plan),
             Base::Conditional(parts) => {
@@ -57,14 +58,14 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn slot(&self, slot: usize) -> Out<'a> {
-        match self.slots.get(slot) {
+    fn register(&self, register: usize) -> EvalResult<'a> {
+        match self.registers.get(register) {
             Some(Some(out)) => out.clone(),
             _ => Err(EvalError::new("no such attribute(s)")),
         }
     }
 
-    pub(super) fn resolve(&mut self, attr: &'a Attr) -> Out<'a> {
+    pub(super) fn resolve(&mut self, attr: &'a Attr) -> EvalResult<'a> {
         let obj = self.base(&attr.base)?;
         if attr.qualifiers.is_empty() {
             return Ok(obj);
@@ -76,9 +77,13 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// What the selections lead to, and whether one of them was optional; `None`: one that was
-    /// optional found nothing.
-    fn apply(&mut self, obj: Val<'a>, by: &'a [Qualifier]) -> Out<'a, Option<(Val<'a>, bool)>> {
+    /// Applies the qualifiers in order. Returns the value and whether any qualifier was optional,
+    /// or `None` if an optional qualifier found nothing.
+    fn apply(
+        &mut self,
+        obj: Val<'a>,
+        by: &'a [Qualifier],
+    ) -> EvalResult<'a, Option<(Val<'a>, bool)>> {
         let (mut obj, mut optional) = match obj {
             Val::Optional(None) => return Ok(None),
             Val::Optional(Some(value)) => ((*value).clone(), true),
@@ -94,17 +99,17 @@ impl<'a> Run<'a> {
         Ok(Some((obj, optional)))
     }
 
-    /// One selection, in which nothing is no error if it is optional or a test of presence. An
-    /// optional one costs only if it finds something.
+    /// Applies one qualifier. A missing member is not an error for an optional selection or a
+    /// presence test. An optional selection is only charged if the member exists.
     fn qualify(
         &mut self,
         obj: &Val<'a>,
         qualifier: &'a Qualifier,
         optional: bool,
         test: bool,
-    ) -> Out<'a, Option<Val<'a>>> {
+    ) -> EvalResult<'a, Option<Val<'a>>> {
         let found = self.select(obj, &qualifier.by, optional || test);
-        if matches!(&found, Err(error) if error.is_final()) {
+        if matches!(&found, Err(error) if error.is_fatal()) {
             return found;
         }
         if !optional || matches!(found, Ok(Some(_))) {
@@ -113,34 +118,40 @@ impl<'a> Run<'a> {
         found
     }
 
-    /// The member of a value; with `lenient` nothing is no error.
-    fn select(&mut self, obj: &Val<'a>, by: &'a By, lenient: bool) -> Out<'a, Option<Val<'a>>> {
+    /// Selects a member. If it is missing, returns `None` when `lenient` is set and an error
+    /// otherwise.
+    fn select(
+        &mut self,
+        obj: &Val<'a>,
+        by: &'a Selector,
+        lenient: bool,
+    ) -> EvalResult<'a, Option<Val<'a>>> {
         match by {
-            By::Field(name, known) => {
-                if let (Val::Map(Map::Object { members, decl }), Some((of, at))) = (obj, known)
-                    && std::ptr::eq(*decl, &**of)
+            Selector::Field(name, resolved) => {
+                if let (Val::Map(Map::Object { members, decl }), Some((owner, i))) = (obj, resolved)
+                    && std::ptr::eq(*decl, &**owner)
                 {
-                    let field = &decl.fields[*at];
+                    let field = &decl.fields[*i];
                     return match members.get(&*field.name) {
-                        None | Some(fp_object::Value::Null) => absent_name(name, lenient),
+                        None | Some(fp_object::Value::Null) => missing_field(name, lenient),
                         Some(value) => read(value, &field.decl).map(Some),
                     };
                 }
                 match obj {
                     Val::Map(map) => match map.member(name)? {
-                        None => absent_name(name, lenient),
+                        None => missing_field(name, lenient),
                         found => Ok(found),
                     },
                     Val::List(_) => Err(bad_index(&Val::string(&**name))),
-                    _ => absent_name(name, lenient),
+                    _ => missing_field(name, lenient),
                 }
             }
-            By::Const(key) => member(obj, key, lenient),
-            By::Attr(attr) => {
+            Selector::Const(key) => member(obj, key, lenient),
+            Selector::Attr(attr) => {
                 let key = self.resolve(attr)?;
                 member(obj, &key, lenient)
             }
-            By::Value(plan) => {
+            Selector::Value(plan) => {
                 let key = self.eval(plan)?;
                 member(obj, &key, lenient)
             }
@@ -148,7 +159,7 @@ impl<'a> Run<'a> {
     }
 }
 
-fn absent_name<'a>(name: &str, lenient: bool) -> Out<'a, Option<Val<'a>>> {
+fn missing_field<'a>(name: &str, lenient: bool) -> EvalResult<'a, Option<Val<'a>>> {
     if lenient { Ok(None) } else { Err(EvalError::new(format!("no such key: {name}"))) }
 }
 
@@ -156,26 +167,29 @@ fn bad_index(key: &Val<'_>) -> EvalError {
     EvalError::new(format!("unsupported index type '{}' in list", key.ty().name()))
 }
 
-fn member<'a>(obj: &Val<'a>, key: &Val<'a>, lenient: bool) -> Out<'a, Option<Val<'a>>> {
+fn member<'a>(obj: &Val<'a>, key: &Val<'a>, lenient: bool) -> EvalResult<'a, Option<Val<'a>>> {
     match obj {
         Val::Map(map) => match map.find(key)? {
-            None if !lenient => Err(EvalError::new(format!("no such key: {}", key.show()))),
+            None if !lenient => Err(EvalError::new(format!("no such key: {}", key.to_go_string()))),
             found => Ok(found),
         },
         Val::List(list) => match index(list, key)? {
-            None if !lenient => Err(EvalError::new(format!("index out of bounds: {}", key.show()))),
-            Some(at) => list.get(at).map(Some),
+            None if !lenient => {
+                Err(EvalError::new(format!("index out of bounds: {}", key.to_go_string())))
+            }
+            Some(i) => list.get(i).map(Some),
             None => Ok(None),
         },
         _ if lenient => Ok(None),
-        _ => Err(EvalError::new(format!("no such key: {}", key.show()))),
+        _ => Err(EvalError::new(format!("no such key: {}", key.to_go_string()))),
     }
 }
 
-/// The index that a key is, if it is within the list.
+/// Converts a key to a list index. Returns `None` if it is out of bounds.
 fn index(list: &List<'_>, key: &Val<'_>) -> Result<Option<usize>, EvalError> {
-    let lossy = || EvalError::new(format!("unsupported index value {} in list", key.show()));
-    let at = match key {
+    let lossy =
+        || EvalError::new(format!("unsupported index value {} in list", key.to_go_string()));
+    let i = match key {
         Val::Int(n) => *n,
         Val::Uint(n) => i64::try_from(*n).map_err(|_| lossy())?,
         Val::Double(d) => {
@@ -187,10 +201,10 @@ fn index(list: &List<'_>, key: &Val<'_>) -> Result<Option<usize>, EvalError> {
         }
         _ => return Err(bad_index(key)),
     };
-    let at = usize::try_from(at).ok().filter(|at| *at < list.len());
-    if at.is_some() && list.is_typed() && !matches!(key, Val::Int(_)) {
-        // A stored list takes integers only.
-        return Err(EvalError::new(format!("unsupported index: {}", key.show())));
+    let i = usize::try_from(i).ok().filter(|i| *i < list.len());
+    if i.is_some() && list.is_typed() && !matches!(key, Val::Int(_)) {
+        // A list with a declared type only accepts `int` indexes.
+        return Err(EvalError::new(format!("unsupported index: {}", key.to_go_string())));
     }
-    Ok(at)
+    Ok(i)
 }

@@ -1,93 +1,98 @@
-//! Comprehensions.
+//! Evaluates comprehensions.
 
 use std::sync::Arc;
 
-use super::{Out, Run};
+use super::{EvalResult, Evaluator};
 use crate::cost::{LIST_CREATE, SELECT_AND_IDENT};
 use crate::error::EvalError;
-use crate::plan::{Fold, Growth, Init, Plan, Step};
+use crate::plan::{Fold, FoldInit, FoldStep, Growth, Plan};
 use crate::value::{List, Val};
 
-/// How many rounds pass between two looks at whether to stop.
-const ROUNDS_PER_CHECK: u64 = 100;
+/// The number of iterations between checks for interruption.
+const ITERATIONS_PER_CHECK: u64 = 100;
 
-/// Whether the loop goes on.
-type Goes<'a> = Out<'a, bool>;
+/// Whether to continue.
+type ContinueResult<'a> = EvalResult<'a, bool>;
 
-impl<'a> Run<'a> {
-    pub(super) fn fold(&mut self, fold: &'a Fold) -> Out<'a> {
+impl<'a> Evaluator<'a> {
+    pub(super) fn fold(&mut self, fold: &'a Fold) -> EvalResult<'a> {
         let range = self.eval(&fold.range)?;
-        // Of a bound value nothing is evaluated before it is used.
-        self.slots[fold.slot] = match &fold.init {
-            Init::Value(init) => Some(self.eval(init)),
-            Init::Bound => None,
+        // A bound variable is evaluated lazily, on first use.
+        self.registers[fold.register] = match &fold.init {
+            FoldInit::Value(init) => Some(self.eval(init)),
+            FoldInit::Bound => None,
         };
         match (range, fold.two_vars) {
-            (Val::List(list), two) => {
-                for at in 0..list.len() {
-                    let item = list.get(at);
-                    let goes = if two {
-                        self.round(fold, Ok(Val::Int(at as i64)), Some(item))
+            (Val::List(list), two_vars) => {
+                for i in 0..list.len() {
+                    let item = list.get(i);
+                    let proceed = if two_vars {
+                        self.iterate(fold, Ok(Val::Int(i as i64)), Some(item))
                     } else {
-                        self.round(fold, item, None)
+                        self.iterate(fold, item, None)
                     };
-                    if !goes? {
+                    if !proceed? {
                         break;
                     }
                 }
             }
-            (Val::Map(map), two) => {
+            (Val::Map(map), two_vars) => {
                 for key in map.keys() {
-                    let value = if two { Some(value_of(map.find(&key))) } else { None };
-                    if !self.round(fold, Ok(key), value)? {
+                    let value = if two_vars { Some(value_of(map.find(&key))) } else { None };
+                    if !self.iterate(fold, Ok(key), value)? {
                         break;
                     }
                 }
             }
             (other, true) => {
-                let why = "unsupported comprehension range type:";
-                return Err(EvalError::new(format!("{why} {}", go_name(&other))));
+                let reason = "unsupported comprehension range type:";
+                return Err(EvalError::new(format!("{reason} {}", go_type_name(&other))));
             }
             (other, false) => {
-                let name = go_name(&other);
+                let name = go_type_name(&other);
                 return Err(EvalError::new(format!("got '{name}', expected iterable type")));
             }
         }
         self.eval(&fold.result)
     }
 
-    fn round(&mut self, fold: &'a Fold, first: Out<'a>, second: Option<Out<'a>>) -> Goes<'a> {
-        self.n_rounds += 1;
-        if self.n_rounds.is_multiple_of(ROUNDS_PER_CHECK) && (self.interrupted)() {
+    fn iterate(
+        &mut self,
+        fold: &'a Fold,
+        first: EvalResult<'a>,
+        second: Option<EvalResult<'a>>,
+    ) -> ContinueResult<'a> {
+        self.n_iterations += 1;
+        if self.n_iterations.is_multiple_of(ITERATIONS_PER_CHECK) && (self.interrupted)() {
             return Err(EvalError::Interrupted);
         }
-        self.slots[fold.slot + 1] = Some(first);
+        self.registers[fold.register + 1] = Some(first);
         if let Some(second) = second {
-            self.slots[fold.slot + 2] = Some(second);
+            self.registers[fold.register + 2] = Some(second);
         }
         match self.eval(&fold.condition) {
             Ok(Val::Bool(false)) => return Ok(false),
-            Err(error) if error.is_final() => return Err(error),
+            Err(error) if error.is_fatal() => return Err(error),
             _ => {}
         }
         let out = match &fold.step {
-            Step::Any(step) => self.eval(step),
-            Step::Grow { filter, what } => match self.passes(filter.as_ref()) {
-                Ok(true) => self.grow(fold.slot, what),
+            FoldStep::General(step) => self.eval(step),
+            FoldStep::Grow { filter, growth: what } => match self.passes_filter(filter.as_ref()) {
+                Ok(true) => self.grow(fold.register, what),
                 Ok(false) => return Ok(true),
                 Err(error) => Err(error),
             },
         };
         if let Err(error) = &out
-            && error.is_final()
+            && error.is_fatal()
         {
             return Err(error.clone());
         }
-        self.slots[fold.slot] = Some(out);
+        self.registers[fold.register] = Some(out);
         Ok(true)
     }
 
-    fn passes(&mut self, filter: Option<&'a Plan>) -> Goes<'a> {
+    fn passes_filter(&mut self, filter: Option<&'a Plan>) -> ContinueResult<'a> {
         match filter.map(|filter| self.eval(filter)) {
             None | Some(Ok(Val::Bool(true))) => Ok(true),
             Some(Ok(Val::Bool(false))) => Ok(false),
@@ -96,22 +101,22 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Adds to the accumulator, which is taken out of its slot for it, so that no copy is made. The
-    /// costs are those of the expression that this stands for.
-    fn grow(&mut self, slot: usize, what: &'a Growth) -> Out<'a> {
+    /// Adds to the accumulator in place, by moving it out of its register. The cost is the same as
+    /// for the unoptimized expression.
+    fn grow(&mut self, register: usize, growth: &'a Growth) -> EvalResult<'a> {
         self.charge(SELECT_AND_IDENT)?;
-        match what {
+        match growth {
             Growth::Item { item, is_const } => {
                 let item = self.eval(item);
-                let item = if *is_const { item } else { self.paid(item, LIST_CREATE) };
-                if matches!(&item, Err(error) if error.is_final()) {
+                let item = if *is_const { item } else { self.with_cost(item, LIST_CREATE) };
+                if matches!(&item, Err(error) if error.is_fatal()) {
                     return item;
                 }
                 self.charge(1)?;
-                let mut list = self.taken(slot)?;
+                let mut list = self.take_register(register)?;
                 let item = item?;
                 match &mut list {
-                    Val::List(List::Made(items)) => {
+                    Val::List(List::Owned(items)) => {
                         Arc::make_mut(items).push(item);
                         Ok(list)
                     }
@@ -119,24 +124,24 @@ impl<'a> Run<'a> {
                 }
             }
             Growth::Entry { key, value } => {
-                // As a call of three arguments, it stops at the first error, and is paid for if
-                // that is the last.
-                let mut map = self.taken(slot)?;
+                // Behave like a call with three arguments: stop at the first error, and charge for
+                // it only if the last argument failed.
+                let mut map = self.take_register(register)?;
                 let key = self.eval(key)?;
                 let value = match self.eval(value) {
-                    Err(error) => return self.paid(Err(error), 1),
+                    Err(error) => return self.with_cost(Err(error), 1),
                     Ok(value) => value,
                 };
                 let out = Self::insert(&mut map, &key, &value).map(|()| map);
-                self.paid(out, 1)
+                self.with_cost(out, 1)
             }
             Growth::Entries(entries) => {
                 let entries = self.eval(entries);
-                if matches!(&entries, Err(error) if error.is_final()) {
+                if matches!(&entries, Err(error) if error.is_fatal()) {
                     return entries;
                 }
                 self.charge(1)?;
-                let mut map = self.taken(slot)?;
+                let mut map = self.take_register(register)?;
                 let Val::Map(more) = entries? else { return Err(EvalError::no_such_overload()) };
                 for key in more.keys() {
                     if let Some(value) = more.find(&key)? {
@@ -148,17 +153,17 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn taken(&mut self, slot: usize) -> Out<'a> {
-        self.slots[slot].take().unwrap_or_else(|| Err(EvalError::no_such_overload()))
+    fn take_register(&mut self, register: usize) -> EvalResult<'a> {
+        self.registers[register].take().unwrap_or_else(|| Err(EvalError::no_such_overload()))
     }
 }
 
-fn value_of<'a>(found: Out<'a, Option<Val<'a>>>) -> Out<'a> {
+fn value_of<'a>(found: EvalResult<'a, Option<Val<'a>>>) -> EvalResult<'a> {
     found.and_then(|value| value.ok_or_else(EvalError::no_such_overload))
 }
 
-/// The name of Go's type for a value.
-pub fn go_name(val: &Val<'_>) -> &'static str {
+/// Returns the Go type name of a value, for error messages.
+pub fn go_type_name(val: &Val<'_>) -> &'static str {
     match val {
         Val::Null => "types.Null",
         Val::Bool(_) => "types.Bool",

@@ -1,4 +1,4 @@
-//! What functions take and give: typed views of arguments, and values of the libraries' own types.
+//! Helpers for library functions: typed access to arguments, result constructors and size limits.
 
 use std::any::Any;
 use std::fmt;
@@ -10,18 +10,19 @@ use crate::value::{List, OpaqueValue, Val};
 
 pub(super) const TEXT: Type = Type::String;
 
-/// The most bytes of text that one call may make; a cost-limit error beyond. Go has no such limit
-/// where the cost of a call does not follow the size of its result (`replace`, `format`).
+/// The maximum size of a string that one call may produce. Exceeding it is a cost limit error.
+/// cel-go has no such limit, although the cost of `replace` and `format` does not depend on the
+/// size of their result.
 pub const MAX_TEXT_BYTES: usize = 64 << 20;
 
-/// A type of a function library; equal values are equal in expressions.
+/// A type defined by a function library. CEL equality uses its `PartialEq`.
 pub trait LibraryType: Any + fmt::Debug + PartialEq + Send + Sync {
-    /// In full, as `net.IP`.
+    /// The qualified name, such as `net.IP`.
     const NAME: &'static str;
-    /// Whether its values compare.
-    const COMPARES: bool = true;
+    /// Whether values can be compared for equality.
+    const COMPARABLE: bool = true;
 
-    /// What `size` is for the cost, of types that have one.
+    /// Returns the size used for cost tracking, if the type has one.
     fn size(&self) -> Option<u64> {
         None
     }
@@ -33,7 +34,7 @@ impl<T: LibraryType> OpaqueValue for T {
     }
 
     fn equal(&self, other: &dyn OpaqueValue) -> Option<bool> {
-        let other = other.as_any().downcast_ref::<T>().filter(|_| T::COMPARES)?;
+        let other = other.as_any().downcast_ref::<T>().filter(|_| T::COMPARABLE)?;
         Some(self == other)
     }
 
@@ -64,27 +65,27 @@ pub fn list<'v, 'a>(args: &'v [Val<'a>], i: usize) -> Result<&'v List<'a>, EvalE
     }
 }
 
-/// A value of a library's type.
-pub fn of<'v, T: LibraryType>(args: &'v [Val<'_>], i: usize) -> Result<&'v T, EvalError> {
+/// Returns argument `i` as a library type.
+pub fn opaque<'v, T: LibraryType>(args: &'v [Val<'_>], i: usize) -> Result<&'v T, EvalError> {
     args.get(i).and_then(Val::downcast).ok_or_else(EvalError::no_such_overload)
 }
 
-/// A list of strings.
-pub fn texts<'a>(items: impl IntoIterator<Item = String>) -> Val<'a> {
+/// Builds a list of strings.
+pub fn string_list<'a>(items: impl IntoIterator<Item = String>) -> Val<'a> {
     Val::list(items.into_iter().map(Val::string).collect())
 }
 
-/// Bytes as a string; what is no UTF-8 is replaced, where Go would keep it.
-pub fn lossy<'a>(bytes: &[u8]) -> Val<'a> {
+/// Converts bytes to a string. Invalid UTF-8 is replaced, whereas Go would keep it.
+pub fn lossy_string<'a>(bytes: &[u8]) -> Val<'a> {
     Val::string(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Refuses a text that a call would make beyond [`MAX_TEXT_BYTES`].
+/// Fails if a string of `n_bytes` would exceed [`MAX_TEXT_BYTES`].
 pub fn check_size(n_bytes: usize) -> Result<(), EvalError> {
     if n_bytes > MAX_TEXT_BYTES { Err(EvalError::CostLimit) } else { Ok(()) }
 }
 
-/// Refuses a call whose own cost is beyond what any may cost, before it is done.
+/// Fails before any work is done if a call's own cost exceeds the limit for a whole evaluation.
 pub fn check_cost(cost: u64) -> Result<(), EvalError> {
     if cost > COST_PER_CALL_MAX { Err(EvalError::CostLimit) } else { Ok(()) }
 }

@@ -1,35 +1,35 @@
-//! `authorizer.group(..).resource(..).check(..)` (`library/authz.go`). The variable `authorizer` is
-//! an [`Authorizer`]; who decides comes with it.
+//! The authorizer library, `authorizer.group(..).resource(..).check(..)` (`library/authz.go`). The
+//! `authorizer` variable is an [`Authorizer`], which wraps a callback that makes the decisions.
 
 use std::fmt;
 use std::sync::Arc;
 
 use fp_object::names::{name_is_dns_label, name_is_dns_subdomain};
 
-use super::arguments::{LibraryType, of, text};
-use super::charge::nominal;
+use super::arguments::{LibraryType, opaque, text};
+use super::costs::nominal;
 use crate::cost::{LIST_CREATE, Range, STRING_TRAVERSAL, STRUCT_CREATE};
 use crate::error::EvalError;
 use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 
-/// What is asked.
+/// The attributes of an authorization check.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Attributes {
-    /// Namespace and name of the service account that is asked about; `None`: the request's user.
+    /// The namespace and name of the service account to check, or `None` for the requesting user.
     pub service_account: Option<(Box<str>, Box<str>)>,
     pub verb: Box<str>,
-    pub target: Target,
+    pub target: CheckTarget,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Target {
+pub enum CheckTarget {
     Path(Box<str>),
     Resource(Resource),
 }
 
-/// Parts that were not given are empty.
+/// The resource to check. Unset fields are empty.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Resource {
     pub group: Box<str>,
@@ -37,12 +37,13 @@ pub struct Resource {
     pub subresource: Box<str>,
     pub namespace: Box<str>,
     pub name: Box<str>,
-    /// As written; one that does not parse is no requirement, but an authorizer may see that.
+    /// The raw selector. An invalid one adds no requirements, but is still passed to the
+    /// authorizer.
     pub field_selector: Box<str>,
     pub label_selector: Box<str>,
 }
 
-/// What was decided.
+/// The result of an authorization check.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
     pub allowed: bool,
@@ -50,31 +51,31 @@ pub struct Decision {
     pub error: Option<Box<str>>,
 }
 
-/// Decides, for the user of a request or a service account.
-pub type Decide = Arc<dyn Fn(&Attributes) -> Decision + Send + Sync>;
+/// A callback that authorizes the requesting user or a service account.
+pub type AuthorizeFn = Arc<dyn Fn(&Attributes) -> Decision + Send + Sync>;
 
-/// Asks on behalf of a user.
+/// Performs authorization checks for one user.
 #[derive(Clone)]
 pub struct Authorizer {
-    decide: Decide,
+    decide: AuthorizeFn,
     service_account: Option<(Box<str>, Box<str>)>,
 }
 
 impl Authorizer {
-    /// For the user of the request.
-    pub fn new(decide: Decide) -> Self {
+    /// Creates an authorizer for the requesting user.
+    pub fn new(decide: AuthorizeFn) -> Self {
         Self { decide, service_account: None }
     }
 
-    /// The value of `authorizer.requestResource`.
+    /// Builds a resource check, such as the value of `authorizer.requestResource`.
     pub fn resource(&self, resource: Resource) -> ResourceCheck {
         ResourceCheck { authorizer: self.clone(), resource }
     }
 
-    fn decide<'a>(&self, verb: &str, target: Target) -> Val<'a> {
+    fn decide<'a>(&self, verb: &str, target: CheckTarget) -> Val<'a> {
         let service_account = self.service_account.clone();
-        let asked = Attributes { service_account, verb: verb.into(), target };
-        Val::opaque((self.decide)(&asked))
+        let attributes = Attributes { service_account, verb: verb.into(), target };
+        Val::opaque((self.decide)(&attributes))
     }
 }
 
@@ -110,27 +111,27 @@ pub struct ResourceCheck {
 
 impl LibraryType for Authorizer {
     const NAME: &'static str = "kubernetes.authorization.Authorizer";
-    const COMPARES: bool = false;
+    const COMPARABLE: bool = false;
 }
 
 impl LibraryType for PathCheck {
     const NAME: &'static str = "kubernetes.authorization.PathCheck";
-    const COMPARES: bool = false;
+    const COMPARABLE: bool = false;
 }
 
 impl LibraryType for GroupCheck {
     const NAME: &'static str = "kubernetes.authorization.GroupCheck";
-    const COMPARES: bool = false;
+    const COMPARABLE: bool = false;
 }
 
 impl LibraryType for ResourceCheck {
     const NAME: &'static str = "kubernetes.authorization.ResourceCheck";
-    const COMPARES: bool = false;
+    const COMPARABLE: bool = false;
 }
 
 impl LibraryType for Decision {
     const NAME: &'static str = "kubernetes.authorization.Decision";
-    const COMPARES: bool = false;
+    const COMPARABLE: bool = false;
 }
 
 const AUTHORIZER: Type = Type::Opaque(Authorizer::NAME);
@@ -139,39 +140,42 @@ const GROUP: Type = Type::Opaque(GroupCheck::NAME);
 const RESOURCE: Type = Type::Opaque(ResourceCheck::NAME);
 const DECISION: Type = Type::Opaque(Decision::NAME);
 
-/// So much that an expression can check twice.
+/// The cost of a check. It allows at most two checks per expression.
 const CHECK_COST: u64 = 350_000;
-/// A requirement of a selector has two characters at least.
+/// A selector requirement has at least two characters.
 const REQUIREMENTS_PER_CHAR: f64 = 0.5;
 
 pub fn functions() -> Vec<Function> {
-    let step = |name, id, on, result, call: Call| {
-        Function::new(name, vec![nominal(Overload::member(id, &[on, Type::String], result, call))])
+    let step = |name, id, receiver, result, call: Call| {
+        Function::new(
+            name,
+            vec![nominal(Overload::member(id, &[receiver, Type::String], result, call))],
+        )
     };
-    let part = |name, id, call: Call| step(name, id, RESOURCE, RESOURCE, call);
-    let answer = |name, id, result, call: Call| {
+    let setter = |name, id, call: Call| step(name, id, RESOURCE, RESOURCE, call);
+    let getter = |name, id, result, call: Call| {
         Function::new(name, vec![nominal(Overload::member(id, &[DECISION], result, call))])
     };
     let params = [AUTHORIZER, Type::String, Type::String];
     let service_account =
         Overload::member("authorizer_serviceaccount", &params, AUTHORIZER, |_, args| {
-            of_service_account(of(args, 0)?, text(args, 1)?, text(args, 2)?)
+            for_service_account(opaque(args, 0)?, text(args, 1)?, text(args, 2)?)
         });
     vec![
         Function::new("serviceAccount", vec![nominal(service_account)]),
         step("path", "authorizer_path", AUTHORIZER, PATH, |_, args| {
-            let (authorizer, path): (&Authorizer, _) = (of(args, 0)?, text(args, 1)?);
+            let (authorizer, path): (&Authorizer, _) = (opaque(args, 0)?, text(args, 1)?);
             if path.trim().is_empty() {
                 return Err(EvalError::new("path must not be empty"));
             }
             Ok(Val::opaque(PathCheck { authorizer: authorizer.clone(), path: path.into() }))
         }),
         step("group", "authorizer_group", AUTHORIZER, GROUP, |_, args| {
-            let authorizer = of::<Authorizer>(args, 0)?.clone();
+            let authorizer = opaque::<Authorizer>(args, 0)?.clone();
             Ok(Val::opaque(GroupCheck { authorizer, group: text(args, 1)?.into() }))
         }),
         step("resource", "groupcheck_resource", GROUP, RESOURCE, |_, args| {
-            let (check, resource): (&GroupCheck, _) = (of(args, 0)?, text(args, 1)?);
+            let (check, resource): (&GroupCheck, _) = (opaque(args, 0)?, text(args, 1)?);
             if resource.trim().is_empty() {
                 return Err(EvalError::new("resource must not be empty"));
             }
@@ -179,39 +183,39 @@ pub fn functions() -> Vec<Function> {
             let resource = Resource { group, resource, ..Resource::default() };
             Ok(Val::opaque(check.authorizer.resource(resource)))
         }),
-        part("subresource", "resourcecheck_subresource", |_, args| {
-            with(args, |resource, text| resource.subresource = text)
+        setter("subresource", "resourcecheck_subresource", |_, args| {
+            with_field(args, |resource, text| resource.subresource = text)
         }),
-        part("namespace", "resourcecheck_namespace", |_, args| {
-            with(args, |resource, text| resource.namespace = text)
+        setter("namespace", "resourcecheck_namespace", |_, args| {
+            with_field(args, |resource, text| resource.namespace = text)
         }),
-        part("name", "resourcecheck_name", |_, args| {
-            with(args, |resource, text| resource.name = text)
+        setter("name", "resourcecheck_name", |_, args| {
+            with_field(args, |resource, text| resource.name = text)
         }),
         selector("fieldSelector", "authorizer_fieldselector", |_, args| {
-            with(args, |resource, text| resource.field_selector = text)
+            with_field(args, |resource, text| resource.field_selector = text)
         }),
         selector("labelSelector", "authorizer_labelselector", |_, args| {
-            with(args, |resource, text| resource.label_selector = text)
+            with_field(args, |resource, text| resource.label_selector = text)
         }),
         Function::new("check", check_overloads()),
-        answer("errored", "decision_errored", Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Decision>(args, 0)?.error.is_some()))
+        getter("errored", "decision_errored", Type::Bool, |_, args| {
+            Ok(Val::Bool(opaque::<Decision>(args, 0)?.error.is_some()))
         }),
-        answer("error", "decision_error", Type::String, |_, args| {
-            let error = of::<Decision>(args, 0)?.error.clone();
+        getter("error", "decision_error", Type::String, |_, args| {
+            let error = opaque::<Decision>(args, 0)?.error.clone();
             Ok(Val::string(error.unwrap_or_default().into_string()))
         }),
-        answer("allowed", "decision_allowed", Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Decision>(args, 0)?.allowed))
+        getter("allowed", "decision_allowed", Type::Bool, |_, args| {
+            Ok(Val::Bool(opaque::<Decision>(args, 0)?.allowed))
         }),
-        answer("reason", "decision_reason", Type::String, |_, args| {
-            Ok(Val::string(of::<Decision>(args, 0)?.reason.to_string()))
+        getter("reason", "decision_reason", Type::String, |_, args| {
+            Ok(Val::string(opaque::<Decision>(args, 0)?.reason.to_string()))
         }),
     ]
 }
 
-fn of_service_account<'a>(
+fn for_service_account<'a>(
     authorizer: &Authorizer,
     namespace: &str,
     name: &str,
@@ -226,9 +230,12 @@ fn of_service_account<'a>(
     Ok(Val::opaque(Authorizer { decide: authorizer.decide.clone(), service_account }))
 }
 
-/// The check with one part of what is asked set.
-fn with<'a>(args: &[Val<'a>], set: fn(&mut Resource, Box<str>)) -> Result<Val<'a>, EvalError> {
-    let mut check = of::<ResourceCheck>(args, 0)?.clone();
+/// Returns a copy of the resource check with one field set.
+fn with_field<'a>(
+    args: &[Val<'a>],
+    set: fn(&mut Resource, Box<str>),
+) -> Result<Val<'a>, EvalError> {
+    let mut check = opaque::<ResourceCheck>(args, 0)?.clone();
     set(&mut check.resource, text(args, 1)?.into());
     Ok(Val::opaque(check))
 }
@@ -240,22 +247,23 @@ fn selector(name: &'static str, id: &'static str, call: Call) -> Function {
     Function::new(name, vec![overload])
 }
 
-/// A text is parsed, and a requirement made with a list in it, as many as may be.
+/// Returns the cost of parsing a selector, assuming the maximum number of requirements, each with a
+/// list of values.
 fn selector_cost(length: Range) -> Range {
-    let n_requirements = length.factor(REQUIREMENTS_PER_CHAR);
-    let requirements = n_requirements.factor((LIST_CREATE + STRUCT_CREATE) as f64);
-    Range::fixed(LIST_CREATE).plus(length.factor(STRING_TRAVERSAL)).plus(requirements)
+    let n_requirements = length.scale(REQUIREMENTS_PER_CHAR);
+    let requirements = n_requirements.scale((LIST_CREATE + STRUCT_CREATE) as f64);
+    Range::fixed(LIST_CREATE).plus(length.scale(STRING_TRAVERSAL)).plus(requirements)
 }
 
 fn check_overloads() -> Vec<Overload> {
     let path = Overload::member("pathcheck_check", &[PATH, Type::String], DECISION, |_, args| {
-        let check: &PathCheck = of(args, 0)?;
-        Ok(check.authorizer.decide(text(args, 1)?, Target::Path(check.path.clone())))
+        let check: &PathCheck = opaque(args, 0)?;
+        Ok(check.authorizer.decide(text(args, 1)?, CheckTarget::Path(check.path.clone())))
     });
     let params = [RESOURCE, Type::String];
     let resource = Overload::member("resourcecheck_check", &params, DECISION, |_, args| {
-        let check: &ResourceCheck = of(args, 0)?;
-        Ok(check.authorizer.decide(text(args, 1)?, Target::Resource(check.resource.clone())))
+        let check: &ResourceCheck = opaque(args, 0)?;
+        Ok(check.authorizer.decide(text(args, 1)?, CheckTarget::Resource(check.resource.clone())))
     });
     [path, resource]
         .map(|overload| {

@@ -1,4 +1,4 @@
-//! `format.dns1123Label().validate(..)`: named formats of text (`library/format.go`).
+//! Named string formats, such as `format.dns1123Label().validate(..)` (`library/format.go`).
 
 use fp_go::strfmt::{is_base64, is_date, is_date_time, is_uuid};
 use fp_go::url::parse_request_uri;
@@ -7,20 +7,20 @@ use fp_object::names::{
     name_is_dns1035_label,
 };
 
-use super::arguments::{LibraryType, of, text, texts};
-use super::charge::{nominal, regex_cost};
+use super::arguments::{LibraryType, opaque, string_list, text};
+use super::costs::{nominal, regex_cost};
 use crate::cost::{REGEX_LENGTH, STRING_TRAVERSAL};
 use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
 
-/// A format that text may have; equal by its name.
+/// A named string format. Formats are compared by name.
 #[derive(Debug)]
 pub struct Format {
     pub name: &'static str,
-    /// What is wrong with the text.
+    /// Returns the validation errors for a string.
     validate: fn(&str) -> Vec<String>,
-    /// The length of a regular expression that would cost as much, in bytes.
+    /// The length of a regular expression with the same cost.
     regex_size: u64,
 }
 
@@ -35,14 +35,14 @@ impl LibraryType for Format {
 }
 
 const FORMAT: Type = Type::Opaque(Format::NAME);
-/// What an estimate takes for the expression of any format.
+/// The regex size that estimates assume for every format.
 const REGEX_SIZE_MAX: f64 = 128.0;
 const DATE_TIME_SIZE: u64 = 71;
 
-/// One function, which gives the format, and its row.
+/// Defines `FORMATS`. Each row has the function name, format name, regex size and validator.
 macro_rules! formats {
     ($($function:literal, $name:literal, $size:expr, $validate:expr;)*) => {
-        /// The function that gives a format, and the format.
+        /// Each format's short name, qualified function name, implementation and constructor.
         const FORMATS: &[(&str, &str, Call, fn() -> Format)] = &[$((
             $function,
             concat!("format.", $function),
@@ -62,14 +62,14 @@ formats! {
     "dns1035LabelPrefix", "DNS1035LabelPrefix", 30, |t| name_is_dns1035_label(t, true);
     "labelValue", "LabelValue", 40, is_label_value;
     "uri", "URI", 1103, |t| parse_request_uri(t).err().into_iter().collect();
-    "uuid", "uuid", 70, |t| unless(is_uuid(t, None), "does not match the UUID format");
-    "byte", "byte", 84, |t| unless(is_base64(t), "invalid base64");
-    "date", "date", DATE_TIME_SIZE, |t| unless(is_date(t), "invalid date");
-    "datetime", "datetime", DATE_TIME_SIZE, |t| unless(is_date_time(t), "invalid datetime");
+    "uuid", "uuid", 70, |t| error_unless(is_uuid(t, None), "does not match the UUID format");
+    "byte", "byte", 84, |t| error_unless(is_base64(t), "invalid base64");
+    "date", "date", DATE_TIME_SIZE, |t| error_unless(is_date(t), "invalid date");
+    "datetime", "datetime", DATE_TIME_SIZE, |t| error_unless(is_date_time(t), "invalid datetime");
 }
 
-fn unless(holds: bool, message: &str) -> Vec<String> {
-    if holds { Vec::new() } else { vec![message.into()] }
+fn error_unless(is_valid: bool, message: &str) -> Vec<String> {
+    if is_valid { Vec::new() } else { vec![message.into()] }
 }
 
 pub fn functions() -> Vec<Function> {
@@ -78,30 +78,34 @@ pub fn functions() -> Vec<Function> {
     });
     let named =
         Overload::global("format-named", &[Type::String], Type::optional(FORMAT), |_, args| {
-            let asked = text(args, 0)?;
-            let found = FORMATS.iter().find(|(name, ..)| *name == asked);
+            let requested = text(args, 0)?;
+            let found = FORMATS.iter().find(|(name, ..)| *name == requested);
             Ok(found.map_or(Val::Optional(None), |(.., format)| Val::some(Val::opaque(format()))))
         });
     let messages = Type::optional(Type::list(Type::String));
     let validate =
         Overload::member("format-validate", &[FORMAT, Type::String], messages, |_, args| {
-            let messages = (of::<Format>(args, 0)?.validate)(text(args, 1)?);
-            Ok(if messages.is_empty() { Val::Optional(None) } else { Val::some(texts(messages)) })
+            let messages = (opaque::<Format>(args, 0)?.validate)(text(args, 1)?);
+            Ok(if messages.is_empty() {
+                Val::Optional(None)
+            } else {
+                Val::some(string_list(messages))
+            })
         });
     let validate = validate
         .estimate(|nodes| {
-            let cost = nodes.get(1)?.size().factor(STRING_TRAVERSAL);
-            Some(cost.factor(REGEX_SIZE_MAX * REGEX_LENGTH).into())
+            let cost = nodes.get(1)?.size().scale(STRING_TRAVERSAL);
+            Some(cost.scale(REGEX_SIZE_MAX * REGEX_LENGTH).into())
         })
         .cost(|args, _| {
             let format: &Format = args.first()?.downcast()?;
             Some(regex_cost(args.get(1)?.actual_size(), format.regex_size))
         });
-    let own = [
+    let generic = [
         Function::new("format.named", vec![nominal(named)]),
         Function::new("validate", vec![validate]),
     ];
-    constants.chain(own).collect()
+    constants.chain(generic).collect()
 }
 
 #[cfg(test)]
@@ -109,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages() {
+    fn reports_validation_errors() {
         let messages = |name: &str, text: &str| {
             let row = FORMATS.iter().find(|(n, ..)| *n == name).expect("a format");
             (row.3().validate)(text)

@@ -1,7 +1,8 @@
-//! `jsonpatch.escapeKey`, of expressions that make JSON patches only (`library/jsonpatch.go`).
+//! `jsonpatch.escapeKey`, which is only available to expressions that build JSON patches
+//! (`library/jsonpatch.go`).
 
 use super::arguments::text;
-use super::charge::walk_same_size;
+use super::costs::traverse_same_size;
 use crate::function::{Function, Overload};
 use crate::types::Type;
 use crate::value::Val;
@@ -13,5 +14,5 @@ pub fn functions() -> Vec<Function> {
         Type::String,
         |_, args| Ok(Val::string(text(args, 0)?.replace('~', "~0").replace('/', "~1"))),
     );
-    vec![Function::new("jsonpatch.escapeKey", vec![walk_same_size(escape)])]
+    vec![Function::new("jsonpatch.escapeKey", vec![traverse_same_size(escape)])]
 }

@@ -1,15 +1,16 @@
-//! `isSorted`, `sum`, `min`, `max`, and positions in lists (`library/lists.go`).
+//! The list functions `isSorted`, `sum`, `min`, `max`, `indexOf` and `lastIndexOf`
+//! (`library/lists.go`).
 
 use std::cmp::Ordering;
 
 use super::arguments::list;
-use super::charge::scan;
+use super::costs::scan;
 use crate::error::EvalError;
 use crate::function::{Call, Function, Overload};
 use crate::types::Type;
 use crate::value::{Val, compare, equal};
 
-/// The types that have an order, in the order in which Kubernetes declares overloads for them.
+/// The comparable types, in the order in which Kubernetes declares their overloads.
 pub(super) const ORDERED: [Type; 8] = [
     Type::Int,
     Type::Uint,
@@ -59,41 +60,42 @@ pub fn functions() -> Vec<Function> {
     };
     let each = |ids: [&'static str; 8], call: Call| {
         let overloads = ORDERED.into_iter().zip(ids);
-        overloads.map(|(ty, id)| of_list(id, &ty, ty.clone(), call)).collect()
+        overloads.map(|(ty, id)| list_overload(id, &ty, ty.clone(), call)).collect()
     };
     let sorted = ORDERED.into_iter().zip(SORTED);
-    let sorted = sorted.map(|(ty, id)| of_list(id, &ty, Type::Bool, |_, args| is_sorted(args)));
+    let sorted =
+        sorted.map(|(ty, id)| list_overload(id, &ty, Type::Bool, |_, args| is_sorted(args)));
     let sums: [(Type, &'static str, Call); 4] = [
         (Type::Int, "list_int_sum_int", |_, args| sum(args, Val::Int(0))),
         (Type::Uint, "list_uint_sum_uint", |_, args| sum(args, Val::Uint(0))),
         (Type::Double, "list_double_sum_double", |_, args| sum(args, Val::Double(0.0))),
         (Type::Duration, "list_duration_sum_duration", |_, args| sum(args, Val::Duration(0))),
     ];
-    let sums = sums.map(|(ty, id, call)| of_list(id, &ty, ty.clone(), call));
+    let sums = sums.map(|(ty, id, call)| list_overload(id, &ty, ty.clone(), call));
     vec![
         Function::new("isSorted", sorted.collect()),
         Function::new("sum", sums.into()),
-        Function::new("max", each(MAX, |_, args| pick(args, "max", Ordering::Less))),
-        Function::new("min", each(MIN, |_, args| pick(args, "min", Ordering::Greater))),
+        Function::new("max", each(MAX, |_, args| extremum(args, "max", Ordering::Less))),
+        Function::new("min", each(MIN, |_, args| extremum(args, "min", Ordering::Greater))),
         index("indexOf", "list_a_index_of_int", |_, args| position(args, false)),
         index("lastIndexOf", "list_a_last_index_of_int", |_, args| position(args, true)),
     ]
 }
 
-fn of_list(id: &'static str, item: &Type, result: Type, call: Call) -> Overload {
+fn list_overload(id: &'static str, item: &Type, result: Type, call: Call) -> Overload {
     scan(Overload::member(id, &[Type::list(item.clone())], result, call))
 }
 
-/// An item whose type has an order; the others end a call.
-fn ordered(item: Val<'_>) -> Result<Val<'_>, EvalError> {
+/// Returns the item, or an error if its type has no ordering.
+fn require_ordered(item: Val<'_>) -> Result<Val<'_>, EvalError> {
     if item.is_ordered() { Ok(item) } else { Err(EvalError::no_such_overload()) }
 }
 
-/// Items that do not compare are not out of order.
+/// Items that cannot be compared with each other count as sorted.
 fn is_sorted<'a>(args: &[Val<'a>]) -> Result<Val<'a>, EvalError> {
     let mut previous: Option<Val<'a>> = None;
     for item in list(args, 0)?.iter() {
-        let item = ordered(item?)?;
+        let item = require_ordered(item?)?;
         if previous.is_some_and(|p| compare(&p, &item) == Ok(Ordering::Greater)) {
             return Ok(Val::Bool(false));
         }
@@ -102,11 +104,12 @@ fn is_sorted<'a>(args: &[Val<'a>]) -> Result<Val<'a>, EvalError> {
     Ok(Val::Bool(true))
 }
 
-/// The first item that no other beats; `worse` is how the one that is beaten compares.
-fn pick<'a>(args: &[Val<'a>], name: &str, worse: Ordering) -> Result<Val<'a>, EvalError> {
+/// Returns the minimum or maximum, preferring the first of equal items. The current best is
+/// replaced when it compares as `worse` to a later item.
+fn extremum<'a>(args: &[Val<'a>], name: &str, worse: Ordering) -> Result<Val<'a>, EvalError> {
     let mut best: Option<Val<'a>> = None;
     for item in list(args, 0)?.iter() {
-        let item = ordered(item?)?;
+        let item = require_ordered(item?)?;
         if best.as_ref().is_none_or(|best| compare(best, &item) == Ok(worse)) {
             best = Some(item);
         }
@@ -115,7 +118,7 @@ fn pick<'a>(args: &[Val<'a>], name: &str, worse: Ordering) -> Result<Val<'a>, Ev
 }
 
 fn sum<'a>(args: &[Val<'a>], zero: Val<'a>) -> Result<Val<'a>, EvalError> {
-    let overflow = |what: &'static str| EvalError::new(what);
+    let overflow = |message: &'static str| EvalError::new(message);
     list(args, 0)?.iter().try_fold(zero, |sum, item| match (sum, item?) {
         (Val::Int(a), Val::Int(b)) => {
             a.checked_add(b).map(Val::Int).ok_or_else(|| overflow("integer overflow"))
@@ -131,10 +134,10 @@ fn sum<'a>(args: &[Val<'a>], zero: Val<'a>) -> Result<Val<'a>, EvalError> {
     })
 }
 
-/// The index of the first or last item that is equal, or -1; items that do not compare are not.
+/// Returns the index of the first or last equal item, or -1. A failed comparison counts as unequal.
 fn position<'a>(args: &[Val<'a>], last: bool) -> Result<Val<'a>, EvalError> {
-    let (list, wanted) = (list(args, 0)?, args.get(1).ok_or_else(EvalError::no_such_overload)?);
-    let matches = |i: &usize| list.get(*i).and_then(|item| equal(&item, wanted)) == Ok(true);
+    let (list, needle) = (list(args, 0)?, args.get(1).ok_or_else(EvalError::no_such_overload)?);
+    let matches = |i: &usize| list.get(*i).and_then(|item| equal(&item, needle)) == Ok(true);
     let mut indices = 0..list.len();
     let found = if last { indices.rfind(matches) } else { indices.find(matches) };
     Ok(Val::Int(found.map_or(-1, |i| i as i64)))

@@ -1,14 +1,14 @@
 //! `ip(..)` and `cidr(..)` (`library/ip.go`, `library/cidr.go`). IPv4-mapped addresses and zones
-//! are refused.
+//! are rejected.
 
 use std::net::IpAddr;
 
 use fp_go::netip::{Prefix, parse_addr, parse_prefix};
 use fp_go::quote;
 
-use super::arguments::{LibraryType, of, text};
-use super::charge::{nominal, walk, walk_twice};
-use crate::cost::{Node, Range, STRING_TRAVERSAL, factor};
+use super::arguments::{LibraryType, opaque, text};
+use super::costs::{nominal, traverse, traverse_twice};
+use crate::cost::{Node, Range, STRING_TRAVERSAL, scale};
 use crate::error::EvalError;
 use crate::function::{Function, Overload};
 use crate::types::Type;
@@ -31,7 +31,7 @@ impl LibraryType for Ip {
 impl LibraryType for Cidr {
     const NAME: &'static str = "net.CIDR";
 
-    /// Of the bits that count, in bytes.
+    /// Returns the prefix length in bytes.
     fn size(&self) -> Option<u64> {
         Some(u64::from(self.0.bits).div_ceil(8))
     }
@@ -39,35 +39,35 @@ impl LibraryType for Cidr {
 
 const IP: Type = Type::Opaque(Ip::NAME);
 const CIDR: Type = Type::Opaque(Cidr::NAME);
-/// The bytes of an address of either family.
+/// The size of an IPv4 or IPv6 address.
 const ADDRESS_BYTES: Range = Range::new(4, 16);
 
 pub fn functions() -> Vec<Function> {
-    let test = |name, id, holds: crate::function::Call| {
-        Function::new(name, vec![nominal(Overload::member(id, &[IP], Type::Bool, holds))])
+    let test = |name, id, predicate: crate::function::Call| {
+        Function::new(name, vec![nominal(Overload::member(id, &[IP], Type::Bool, predicate))])
     };
     let from_text = |id, result, call| Overload::global(id, &[Type::String], result, call);
     vec![
         Function::new(
             "ip",
             vec![
-                walk(from_text("string_to_ip", IP, |_, args| {
+                traverse(from_text("string_to_ip", IP, |_, args| {
                     parse_ip(text(args, 0)?).map(|ip| Val::opaque(Ip(ip)))
                 })),
                 nominal(Overload::member("cidr_ip", &[CIDR], IP, |_, args| {
-                    Ok(Val::opaque(Ip(of::<Cidr>(args, 0)?.0.addr)))
+                    Ok(Val::opaque(Ip(opaque::<Cidr>(args, 0)?.0.addr)))
                 })),
             ],
         ),
         Function::new(
             "isIP",
-            vec![walk(from_text("is_ip", Type::Bool, |_, args| {
+            vec![traverse(from_text("is_ip", Type::Bool, |_, args| {
                 Ok(Val::Bool(parse_ip(text(args, 0)?).is_ok()))
             }))],
         ),
         Function::new(
             "ip.isCanonical",
-            vec![walk_twice(from_text("ip_is_canonical", Type::Bool, |_, args| {
+            vec![traverse_twice(from_text("ip_is_canonical", Type::Bool, |_, args| {
                 let text = text(args, 0)?;
                 Ok(Val::Bool(parse_ip(text)?.to_string() == text))
             }))],
@@ -75,27 +75,29 @@ pub fn functions() -> Vec<Function> {
         Function::new(
             "family",
             vec![nominal(Overload::member("ip_family", &[IP], Type::Int, |_, args| {
-                Ok(Val::Int(if of::<Ip>(args, 0)?.0.is_ipv4() { 4 } else { 6 }))
+                Ok(Val::Int(if opaque::<Ip>(args, 0)?.0.is_ipv4() { 4 } else { 6 }))
             }))],
         ),
-        test("isUnspecified", "ip_is_unspecified", |_, args| on_ip(args, |ip| ip.is_unspecified())),
-        test("isLoopback", "ip_is_loopback", |_, args| on_ip(args, |ip| ip.is_loopback())),
+        test("isUnspecified", "ip_is_unspecified", |_, args| {
+            test_ip(args, |ip| ip.is_unspecified())
+        }),
+        test("isLoopback", "ip_is_loopback", |_, args| test_ip(args, |ip| ip.is_loopback())),
         test("isLinkLocalMulticast", "ip_is_link_local_multicast", |_, args| {
-            on_ip(args, is_link_local_multicast)
+            test_ip(args, is_link_local_multicast)
         }),
         test("isLinkLocalUnicast", "ip_is_link_local_unicast", |_, args| {
-            on_ip(args, is_link_local_unicast)
+            test_ip(args, is_link_local_unicast)
         }),
-        test("isGlobalUnicast", "ip_is_global_unicast", |_, args| on_ip(args, is_global_unicast)),
+        test("isGlobalUnicast", "ip_is_global_unicast", |_, args| test_ip(args, is_global_unicast)),
         Function::new(
             "cidr",
-            vec![walk(from_text("string_to_cidr", CIDR, |_, args| {
+            vec![traverse(from_text("string_to_cidr", CIDR, |_, args| {
                 parse_cidr_value(text(args, 0)?).map(|cidr| Val::opaque(Cidr(cidr)))
             }))],
         ),
         Function::new(
             "isCIDR",
-            vec![walk(from_text("is_cidr", Type::Bool, |_, args| {
+            vec![traverse(from_text("is_cidr", Type::Bool, |_, args| {
                 Ok(Val::Bool(parse_cidr(text(args, 0)?).is_ok()))
             }))],
         ),
@@ -104,34 +106,35 @@ pub fn functions() -> Vec<Function> {
         Function::new(
             "prefixLength",
             vec![nominal(Overload::member("cidr_prefix_length", &[CIDR], Type::Int, |_, args| {
-                Ok(Val::Int(i64::from(of::<Cidr>(args, 0)?.0.bits)))
+                Ok(Val::Int(i64::from(opaque::<Cidr>(args, 0)?.0.bits)))
             }))],
         ),
         Function::new(
             "masked",
             vec![nominal(Overload::member("cidr_masked", &[CIDR], CIDR, |_, args| {
-                Ok(Val::opaque(Cidr(of::<Cidr>(args, 0)?.0.masked())))
+                Ok(Val::opaque(Cidr(opaque::<Cidr>(args, 0)?.0.masked())))
             }))],
         ),
         Function::new(
             "string",
             vec![
                 Overload::global("ip_to_string", &[IP], Type::String, |_, args| {
-                    Ok(Val::string(of::<Ip>(args, 0)?.0.to_string()))
+                    Ok(Val::string(opaque::<Ip>(args, 0)?.0.to_string()))
                 }),
                 Overload::global("cidr_to_string", &[CIDR], Type::String, |_, args| {
-                    Ok(Val::string(of::<Cidr>(args, 0)?.0.to_string()))
+                    Ok(Val::string(opaque::<Cidr>(args, 0)?.0.to_string()))
                 }),
             ],
         ),
     ]
 }
 
-/// The first is the one whose cost counts while the checker does not know the type.
+/// Returns the `containsIP` overloads. The first one's cost applies if the argument type is not
+/// known statically.
 fn contains_ip() -> Vec<Overload> {
     vec![
         Overload::member("cidr_contains_ip_ip", &[CIDR, IP], Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Cidr>(args, 0)?.0.contains(of::<Ip>(args, 1)?.0)))
+            Ok(Val::Bool(opaque::<Cidr>(args, 0)?.0.contains(opaque::<Ip>(args, 1)?.0)))
         })
         .estimate(|_| Some(compare_estimate(None).into()))
         .cost(|args, _| Some(compare_cost(args.first()?))),
@@ -140,8 +143,8 @@ fn contains_ip() -> Vec<Overload> {
             &[CIDR, Type::String],
             Type::Bool,
             |_, args| {
-                let prefix = of::<Cidr>(args, 0)?.0;
-                // Kubernetes hides why the text is no address.
+                let prefix = opaque::<Cidr>(args, 0)?.0;
+                // Kubernetes does not report the parse error here.
                 let ip = parse_ip(text(args, 1)?).map_err(|_| EvalError::no_such_overload())?;
                 Ok(Val::Bool(prefix.contains(ip)))
             },
@@ -151,49 +154,50 @@ fn contains_ip() -> Vec<Overload> {
     ]
 }
 
-/// As of an address, and the base is masked and the lengths are compared.
+/// Returns the `containsCIDR` overloads. They cost the same as `containsIP`, plus masking the
+/// address and comparing the prefix lengths.
 fn contains_cidr() -> Vec<Overload> {
-    fn more() -> Range {
-        ADDRESS_BYTES.factor(STRING_TRAVERSAL).plus(Range::ONE)
+    fn mask_estimate() -> Range {
+        ADDRESS_BYTES.scale(STRING_TRAVERSAL).plus(Range::ONE)
     }
-    fn more_cost(cidr: &Val<'_>) -> u64 {
+    fn mask_cost(cidr: &Val<'_>) -> u64 {
         text_cost(cidr) + 1
     }
     let params = [CIDR, Type::String];
     vec![
         Overload::member("cidr_contains_cidr", &[CIDR, CIDR], Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Cidr>(args, 0)?.0.covers(of::<Cidr>(args, 1)?.0)))
+            Ok(Val::Bool(opaque::<Cidr>(args, 0)?.0.covers(opaque::<Cidr>(args, 1)?.0)))
         })
-        .estimate(|_| Some(compare_estimate(None).plus(more()).into()))
-        .cost(|args, _| Some(compare_cost(args.first()?) + more_cost(args.first()?))),
+        .estimate(|_| Some(compare_estimate(None).plus(mask_estimate()).into()))
+        .cost(|args, _| Some(compare_cost(args.first()?) + mask_cost(args.first()?))),
         Overload::member("cidr_contains_cidr_string", &params, Type::Bool, |_, args| {
-            let prefix = of::<Cidr>(args, 0)?.0;
+            let prefix = opaque::<Cidr>(args, 0)?.0;
             Ok(Val::Bool(prefix.covers(parse_cidr_value(text(args, 1)?)?)))
         })
-        .estimate(|nodes| Some(compare_estimate(nodes.get(1)).plus(more()).into()))
+        .estimate(|nodes| Some(compare_estimate(nodes.get(1)).plus(mask_estimate()).into()))
         .cost(|args, _| {
             let cidr = args.first()?;
-            Some(compare_cost(cidr) + more_cost(cidr) + text_cost(args.get(1)?))
+            Some(compare_cost(cidr) + mask_cost(cidr) + text_cost(args.get(1)?))
         }),
     ]
 }
 
-/// Two addresses are compared; one of them may have to be read from text.
+/// Estimates the cost of comparing two addresses, plus parsing `text` if it is given.
 fn compare_estimate(text: Option<&Node<'_>>) -> Range {
-    let compare = ADDRESS_BYTES.plus(ADDRESS_BYTES).factor(STRING_TRAVERSAL);
-    compare.plus(text.map_or(Range::ZERO, |node| node.size().factor(STRING_TRAVERSAL)))
+    let compare = ADDRESS_BYTES.plus(ADDRESS_BYTES).scale(STRING_TRAVERSAL);
+    compare.plus(text.map_or(Range::ZERO, |node| node.size().scale(STRING_TRAVERSAL)))
 }
 
 fn compare_cost(cidr: &Val<'_>) -> u64 {
-    factor(2 * cidr.actual_size(), STRING_TRAVERSAL)
+    scale(2 * cidr.actual_size(), STRING_TRAVERSAL)
 }
 
 fn text_cost(text: &Val<'_>) -> u64 {
-    factor(text.actual_size(), STRING_TRAVERSAL)
+    scale(text.actual_size(), STRING_TRAVERSAL)
 }
 
-fn on_ip<'a>(args: &[Val<'a>], holds: fn(IpAddr) -> bool) -> Result<Val<'a>, EvalError> {
-    Ok(Val::Bool(holds(of::<Ip>(args, 0)?.0)))
+fn test_ip<'a>(args: &[Val<'a>], predicate: fn(IpAddr) -> bool) -> Result<Val<'a>, EvalError> {
+    Ok(Val::Bool(predicate(opaque::<Ip>(args, 0)?.0)))
 }
 
 fn is_link_local_multicast(ip: IpAddr) -> bool {
@@ -224,9 +228,11 @@ fn is_mapped(ip: IpAddr) -> bool {
 }
 
 fn parse_ip(raw: &str) -> Result<IpAddr, EvalError> {
-    let (ip, zone) = parse_addr(raw).map_err(|why| {
+    let (ip, zone) = parse_addr(raw).map_err(|reason| {
         let raw = quote(raw);
-        EvalError::new(format!("IP Address {raw} parse error during conversion from string: {why}"))
+        EvalError::new(format!(
+            "IP Address {raw} parse error during conversion from string: {reason}"
+        ))
     })?;
     if !zone.is_empty() {
         let raw = quote(raw);
@@ -242,14 +248,14 @@ fn parse_ip(raw: &str) -> Result<IpAddr, EvalError> {
 const CIDR_ERROR: &str = "network address parse error during conversion from string";
 
 fn parse_cidr(raw: &str) -> Result<Prefix, String> {
-    let prefix = parse_prefix(raw).map_err(|why| format!("{CIDR_ERROR}: {why}"))?;
+    let prefix = parse_prefix(raw).map_err(|reason| format!("{CIDR_ERROR}: {reason}"))?;
     if is_mapped(prefix.addr) {
         return Err(format!("IPv4-mapped IPv6 address {} is not allowed", quote(raw)));
     }
     Ok(prefix)
 }
 
-/// Kubernetes says twice what went wrong.
+/// Adds the error prefix a second time, as Kubernetes does.
 fn parse_cidr_value(raw: &str) -> Result<Prefix, EvalError> {
-    parse_cidr(raw).map_err(|why| EvalError::new(format!("{CIDR_ERROR}: {why}")))
+    parse_cidr(raw).map_err(|reason| EvalError::new(format!("{CIDR_ERROR}: {reason}")))
 }

@@ -1,7 +1,7 @@
 //! `find` and `findAll` (`library/regex.go`).
 
-use super::arguments::{int, text, texts};
-use super::charge::regex_cost;
+use super::arguments::{int, string_list, text};
+use super::costs::regex_cost;
 use crate::cost::{CallEstimate, REGEX_LENGTH, Range, STRING_TRAVERSAL};
 use crate::error::EvalError;
 use crate::function::{Context, Function, Overload};
@@ -23,47 +23,47 @@ pub fn functions() -> Vec<Function> {
         "string_find_all_string",
         &[Type::String, Type::String],
         list.clone(),
-        |context, args| Ok(owned(&find(context, args, usize::MAX)?)),
+        |context, args| Ok(to_list(&find(context, args, usize::MAX)?)),
     );
-    let some = Overload::member(
+    let limited = Overload::member(
         "string_find_all_string_int",
         &[Type::String, Type::String, Type::Int],
         list,
         |context, args| {
             let max = usize::try_from(int(args, 2)?).unwrap_or(usize::MAX);
-            Ok(owned(&find(context, args, max)?))
+            Ok(to_list(&find(context, args, max)?))
         },
     );
     vec![
-        Function::new("find", vec![charged(first)]),
-        Function::new("findAll", vec![charged(all), charged(some)]),
+        Function::new("find", vec![with_regex_cost(first)]),
+        Function::new("findAll", vec![with_regex_cost(all), with_regex_cost(limited)]),
     ]
 }
 
-fn charged(overload: Overload) -> Overload {
+fn with_regex_cost(overload: Overload) -> Overload {
     overload
         .estimate(|nodes| {
             let size = nodes.first()?.size();
-            let text = size.plus(Range::ONE).factor(STRING_TRAVERSAL);
-            let regex = nodes.get(1)?.size().factor(REGEX_LENGTH);
-            // At worst, every character is a result of its own.
+            let text = size.plus(Range::ONE).scale(STRING_TRAVERSAL);
+            let regex = nodes.get(1)?.size().scale(REGEX_LENGTH);
+            // In the worst case, every character is a separate match.
             let result_size = Some(Range::new(0, size.max));
             Some(CallEstimate { cost: text.times(regex), result_size })
         })
         .cost(|args, _| Some(regex_cost(args.first()?.actual_size(), args.get(1)?.actual_size())))
 }
 
-/// At most `max` matches.
+/// Returns up to `max` matches.
 fn find<'v>(
     context: &mut Context,
     args: &'v [Val<'_>],
     max: usize,
 ) -> Result<Vec<&'v str>, EvalError> {
     let regex = context.patterns.compile(text(args, 1)?);
-    let regex = regex.map_err(|why| EvalError::new(format!("Illegal regex: {why}")))?;
+    let regex = regex.map_err(|reason| EvalError::new(format!("Illegal regex: {reason}")))?;
     Ok(regex.find_all(text(args, 0)?, max, context.patterns.budget())?)
 }
 
-fn owned<'a>(found: &[&str]) -> Val<'a> {
-    texts(found.iter().map(|text| (*text).to_owned()))
+fn to_list<'a>(found: &[&str]) -> Val<'a> {
+    string_list(found.iter().map(|text| (*text).to_owned()))
 }

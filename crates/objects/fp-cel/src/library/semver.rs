@@ -3,8 +3,8 @@
 mod version;
 
 pub use self::version::Version;
-use super::arguments::{LibraryType, of, text};
-use super::charge::{nominal, walk};
+use super::arguments::{LibraryType, opaque, text};
+use super::costs::{nominal, traverse};
 use crate::error::EvalError;
 use crate::function::{Call, Function, Overload};
 use crate::types::Type;
@@ -26,8 +26,8 @@ pub fn functions() -> Vec<Function> {
     };
     let from_text = |name, ids: [&'static str; 2], result: Type, call: Call| {
         let strict = Overload::global(ids[0], &[Type::String], result.clone(), call);
-        let either = Overload::global(ids[1], &[Type::String, Type::Bool], result, call);
-        Function::new(name, vec![walk(strict), walk(either)])
+        let with_normalize = Overload::global(ids[1], &[Type::String, Type::Bool], result, call);
+        Function::new(name, vec![traverse(strict), traverse(with_normalize)])
     };
     vec![
         from_text("semver", ["string_to_semver", "string_bool_to_semver"], SEMVER, |_, args| {
@@ -40,28 +40,29 @@ pub fn functions() -> Vec<Function> {
             |_, args| Ok(Val::Bool(parse(args)?.is_ok())),
         ),
         compare("isGreaterThan", "semver_is_greater_than", Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Version>(args, 0)? > of(args, 1)?))
+            Ok(Val::Bool(opaque::<Version>(args, 0)? > opaque(args, 1)?))
         }),
         compare("isLessThan", "semver_is_less_than", Type::Bool, |_, args| {
-            Ok(Val::Bool(of::<Version>(args, 0)? < of(args, 1)?))
+            Ok(Val::Bool(opaque::<Version>(args, 0)? < opaque(args, 1)?))
         }),
         compare("compareTo", "semver_compare_to", Type::Int, |_, args| {
-            Ok(Val::Int(of::<Version>(args, 0)?.cmp(of(args, 1)?) as i64))
+            Ok(Val::Int(opaque::<Version>(args, 0)?.cmp(opaque(args, 1)?) as i64))
         }),
-        // Go turns the unsigned numbers over, too.
+        // The casts wrap around, as they do in Go.
         getter("major", "semver_major", |_, args| {
-            Ok(Val::Int(of::<Version>(args, 0)?.major as i64))
+            Ok(Val::Int(opaque::<Version>(args, 0)?.major as i64))
         }),
         getter("minor", "semver_minor", |_, args| {
-            Ok(Val::Int(of::<Version>(args, 0)?.minor as i64))
+            Ok(Val::Int(opaque::<Version>(args, 0)?.minor as i64))
         }),
         getter("patch", "semver_patch", |_, args| {
-            Ok(Val::Int(of::<Version>(args, 0)?.patch as i64))
+            Ok(Val::Int(opaque::<Version>(args, 0)?.patch as i64))
         }),
     ]
 }
 
-/// The inner error is why the text is no version.
+/// Parses the version argument. The outer error is a type mismatch, and the inner one is a parse
+/// error.
 fn parse(args: &[Val<'_>]) -> Result<Result<Version, String>, EvalError> {
     let text = text(args, 0)?;
     match args.get(1) {

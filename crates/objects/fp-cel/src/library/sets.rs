@@ -1,4 +1,5 @@
-//! `sets.contains` and its like: lists compared as sets (`ext/sets.go`).
+//! `sets.contains`, `sets.equivalent` and `sets.intersects`, which treat lists as sets
+//! (`ext/sets.go`).
 
 use super::arguments::{check_cost, list};
 use crate::cost::{Estimate, Range, RuntimeCost};
@@ -11,7 +12,7 @@ pub fn functions() -> Vec<Function> {
     let set = |name, id, call, estimate: Estimate, cost: RuntimeCost| {
         let list = Type::list(Type::Param("T"));
         let overload = Overload::global(id, &[list.clone(), list], Type::Bool, call);
-        Function::new(name, vec![overload.estimate(estimate).cost_if_known(cost)])
+        Function::new(name, vec![overload.estimate(estimate).cost_if_resolved(cost)])
     };
     vec![
         set(
@@ -21,7 +22,7 @@ pub fn functions() -> Vec<Function> {
             |nodes| Some(estimate(nodes, 1.0).into()),
             |args, _| Some(cost(args, 1)),
         ),
-        // Each list may have to be looked up in the other.
+        // This costs twice as much, because it checks containment in both directions.
         set(
             "sets.equivalent",
             "list_sets_equivalent_list",
@@ -37,7 +38,7 @@ pub fn functions() -> Vec<Function> {
             "list_sets_intersects_list",
             |_, args| {
                 let (a, b) = (list(args, 0)?, list(args, 1)?);
-                check_cost(cost_of(a.len(), b.len()))?;
+                check_cost(pair_count(a.len(), b.len()))?;
                 for item in a.iter() {
                     if b.contains(&item?) == Ok(true) {
                         return Ok(Val::Bool(true));
@@ -53,7 +54,7 @@ pub fn functions() -> Vec<Function> {
 
 fn estimate(nodes: &[crate::cost::Node<'_>], times: f64) -> Range {
     match nodes {
-        [a, b] => a.size().times(b.size()).factor(times).plus(Range::ONE),
+        [a, b] => a.size().times(b.size()).scale(times).plus(Range::ONE),
         _ => Range::UNKNOWN,
     }
 }
@@ -63,14 +64,14 @@ fn cost(args: &[Val<'_>], times: u64) -> u64 {
     product.saturating_mul(times).saturating_add(1)
 }
 
-fn cost_of(a: usize, b: usize) -> u64 {
+fn pair_count(a: usize, b: usize) -> u64 {
     (a as u64).saturating_mul(b as u64)
 }
 
-fn contains<'a>(whole: &List<'a>, part: &List<'a>) -> Result<bool, EvalError> {
-    check_cost(cost_of(whole.len(), part.len()))?;
-    for item in part.iter() {
-        if !whole.contains(&item?)? {
+fn contains<'a>(superset: &List<'a>, subset: &List<'a>) -> Result<bool, EvalError> {
+    check_cost(pair_count(superset.len(), subset.len()))?;
+    for item in subset.iter() {
+        if !superset.contains(&item?)? {
             return Ok(false);
         }
     }

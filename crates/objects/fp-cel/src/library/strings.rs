@@ -1,4 +1,4 @@
-//! Text: cel-go's string extension, version 2 (`ext/strings.go`). Positions count code points.
+//! cel-go's string extension, version 2 (`ext/strings.go`). Indexes count code points.
 
 mod format;
 mod number;
@@ -7,9 +7,9 @@ mod position;
 use fp_go::display_float;
 
 pub use self::format::{Clause, Piece, walk as walk_format};
-use super::arguments::{TEXT, check_size, int, list, text, texts};
-use super::charge::{walk, walk_same_size, walk_twice};
-use crate::cost::{CallEstimate, Node, Range, STRING_TRAVERSAL, factor};
+use super::arguments::{TEXT, check_size, int, list, string_list, text};
+use super::costs::{traverse, traverse_same_size, traverse_twice};
+use crate::cost::{CallEstimate, Node, Range, STRING_TRAVERSAL, scale};
 use crate::error::EvalError;
 use crate::function::{Call, Function, Overload};
 use crate::types::Type;
@@ -18,7 +18,7 @@ use crate::value::{List, Val};
 pub fn functions() -> Vec<Function> {
     let simple = |name, id, call: Call| {
         let overload = Overload::member(id, &[TEXT], TEXT, call);
-        Function::new(name, vec![walk_same_size(overload)])
+        Function::new(name, vec![traverse_same_size(overload)])
     };
     let mut functions = position::functions();
     functions.extend([
@@ -43,16 +43,16 @@ fn replace_overloads() -> Vec<Overload> {
         Overload::member("string_replace_string_string", &[TEXT, TEXT, TEXT], TEXT, |_, a| {
             replace(a, usize::MAX)
         });
-    let some = Overload::member(
+    let limited = Overload::member(
         "string_replace_string_string_int",
         &[TEXT, TEXT, TEXT, Type::Int],
         TEXT,
         |_, args| replace(args, usize::try_from(int(args, 3)?).unwrap_or(usize::MAX)),
     );
-    [all, some].map(|overload| walk_twice(overload).estimate(estimate_replace)).into()
+    [all, limited].map(|overload| traverse_twice(overload).estimate(estimate_replace)).into()
 }
 
-/// The first `n` occurrences.
+/// Replaces the first `n` occurrences.
 fn replace<'a>(args: &[Val<'a>], n: usize) -> Result<Val<'a>, EvalError> {
     let (text, old, new) = (text(args, 0)?, text(args, 1)?, text(args, 2)?);
     let n_found = text.matches(old).take(n).count();
@@ -63,9 +63,10 @@ fn replace<'a>(args: &[Val<'a>], n: usize) -> Result<Val<'a>, EvalError> {
 fn estimate_replace(nodes: &[Node<'_>]) -> Option<CallEstimate> {
     let [text, old, new, ..] = nodes else { return None };
     let (text, old, new) = (text.size(), old.size(), new.size());
-    let count = |size: u64, of: u64| (size as f64 / of as f64).ceil() as u64;
-    // The longest result has the most replacements, the shortest the fewest; what is not replaced
-    // stays in the one case where the sizes say so: nothing is replaced, or all is kept.
+    let count = |size: u64, divisor: u64| (size as f64 / divisor as f64).ceil() as u64;
+    // Compute the number of replacements and the retained length for the longest and the shortest
+    // result. The input is retained if `old` can be empty, or if replacing cannot push the size
+    // past that bound.
     let (n_max, kept_max) = if old.min == 0 {
         (text.max.saturating_add(1), text.max)
     } else if new.max <= old.min {
@@ -81,7 +82,7 @@ fn estimate_replace(nodes: &[Node<'_>]) -> Option<CallEstimate> {
         (count(text.min, old.max), 0)
     };
     let result = Range::new(n_min, n_max).times(new).plus(Range::new(kept_min, kept_max));
-    let cost = text.factor(2.0 * STRING_TRAVERSAL);
+    let cost = text.scale(2.0 * STRING_TRAVERSAL);
     Some(CallEstimate { cost, result_size: Some(result) })
 }
 
@@ -91,34 +92,34 @@ fn split_overloads() -> Vec<Overload> {
         split(args, usize::MAX)
     });
     let params = [TEXT, TEXT, Type::Int];
-    let some = Overload::member("string_split_string_int", &params, result, |_, args| {
+    let limited = Overload::member("string_split_string_int", &params, result, |_, args| {
         split(args, usize::try_from(int(args, 2)?).unwrap_or(usize::MAX))
     });
     let estimate = |nodes: &[Node<'_>]| {
         let size = nodes.first()?.size();
-        // A negative number is a large one, as Go casts it.
+        // A negative limit wraps around to a large one, as in Go.
         let max = nodes.get(2).and_then(|n| n.literal_int).map_or(size.max, |n| n as u64);
-        let cost = size.factor(2.0 * STRING_TRAVERSAL);
+        let cost = size.scale(2.0 * STRING_TRAVERSAL);
         Some(CallEstimate { cost, result_size: Some(Range::new(0, max)) })
     };
-    [all, some].map(|overload| walk_twice(overload).estimate(estimate)).into()
+    [all, limited].map(|overload| traverse_twice(overload).estimate(estimate)).into()
 }
 
-/// At most `n` parts. Between all characters, if the separator is empty.
+/// Splits into at most `n` parts. An empty separator splits between characters.
 fn split<'a>(args: &[Val<'a>], n: usize) -> Result<Val<'a>, EvalError> {
     let (text, separator) = (text(args, 0)?, text(args, 1)?);
     if n == 0 {
-        return Ok(texts([]));
+        return Ok(string_list([]));
     }
     if !separator.is_empty() {
-        return Ok(texts(text.splitn(n, separator).map(str::to_owned)));
+        return Ok(string_list(text.splitn(n, separator).map(str::to_owned)));
     }
     let mut chars = text.char_indices();
     let mut parts: Vec<String> = chars.by_ref().take(n - 1).map(|(_, c)| c.into()).collect();
     if let Some((rest, _)) = chars.next() {
         parts.push(text[rest..].to_owned());
     }
-    Ok(texts(parts))
+    Ok(string_list(parts))
 }
 
 fn join_overloads() -> Vec<Overload> {
@@ -129,12 +130,12 @@ fn join_overloads() -> Vec<Overload> {
     let separated = Overload::member("list_join_string", &[items, TEXT], TEXT, |_, args| {
         join(list(args, 0)?, text(args, 1)?)
     });
-    let charged = |overload: Overload| {
+    let with_cost = |overload: Overload| {
         overload.estimate(estimate_join).cost(|_, result| {
-            Some(factor(result.map_or(1, Val::actual_size), 2.0 * STRING_TRAVERSAL))
+            Some(scale(result.map_or(1, Val::actual_size), 2.0 * STRING_TRAVERSAL))
         })
     };
-    vec![charged(plain), charged(separated)]
+    vec![with_cost(plain), with_cost(separated)]
 }
 
 fn join<'a>(items: &List<'a>, separator: &str) -> Result<Val<'a>, EvalError> {
@@ -161,11 +162,11 @@ fn estimate_join(nodes: &[Node<'_>]) -> Option<CallEstimate> {
         let n = Range::new(n_items.min.saturating_sub(1), n_items.max.saturating_sub(1));
         size = size.plus(separator.size().times(n));
     }
-    let cost = size.factor(STRING_TRAVERSAL);
+    let cost = size.scale(STRING_TRAVERSAL);
     Some(CallEstimate { cost, result_size: Some(size) })
 }
 
-/// A value as Go's `%v` prints it.
+/// Formats a value like Go's `%v`.
 fn display(val: &Val<'_>) -> Result<String, EvalError> {
     let items = |items: Vec<String>| items.join(", ");
     Ok(match val {
@@ -176,23 +177,23 @@ fn display(val: &Val<'_>) -> Result<String, EvalError> {
         Val::Double(d) => display_float(*d),
         Val::Null => "0".into(),
         Val::List(list) => {
-            let shown: Result<_, _> = list.iter().map(|item| display(&item?)).collect();
-            format!("[{}]", items(shown?))
+            let parts: Result<_, _> = list.iter().map(|item| display(&item?)).collect();
+            format!("[{}]", items(parts?))
         }
         Val::Map(map) => {
-            let mut shown = Vec::with_capacity(map.len());
+            let mut parts = Vec::with_capacity(map.len());
             for key in map.keys() {
                 let value = map.find(&key)?.unwrap_or(Val::Null);
-                shown.push(format!("{}: {}", display(&key)?, display(&value)?));
+                parts.push(format!("{}: {}", display(&key)?, display(&value)?));
             }
-            format!("{{{}}}", items(shown))
+            format!("{{{}}}", items(parts))
         }
         other => other.ty().to_string(),
     })
 }
 
 fn quote_overload() -> Overload {
-    walk(Overload::global("strings_quote", &[TEXT], TEXT, |_, args| {
+    traverse(Overload::global("strings_quote", &[TEXT], TEXT, |_, args| {
         let text = text(args, 0)?;
         let mut out = String::with_capacity(text.len() + 2);
         out.push('"');
@@ -215,16 +216,16 @@ fn quote_overload() -> Overload {
     }))
     .estimate(|nodes| {
         let size = nodes.first()?.size();
-        // An unknown size turns over to zero, as in Go.
+        // An unknown size wraps around to zero, as in Go.
         let max = size.max.wrapping_mul(2).wrapping_add(2);
         let result_size = Some(Range::new(size.min.wrapping_add(2), max));
-        Some(CallEstimate { cost: size.factor(STRING_TRAVERSAL), result_size })
+        Some(CallEstimate { cost: size.scale(STRING_TRAVERSAL), result_size })
     })
 }
 
 fn format_overload() -> Overload {
     let params = [TEXT, Type::list(Type::Dyn)];
-    walk(Overload::member("string_format", &params, TEXT, |_, args| {
+    traverse(Overload::member("string_format", &params, TEXT, |_, args| {
         format::format(text(args, 0)?, list(args, 1)?).map(Val::string)
     }))
 }

@@ -1,6 +1,6 @@
 //! Optional values (`cel/library.go`).
 
-use super::signatures::built_in;
+use super::signatures::intrinsic;
 use crate::error::EvalError;
 use crate::function::{Context, Function, Overload};
 use crate::types::Type;
@@ -38,7 +38,7 @@ pub fn functions() -> Vec<Function> {
                     "optional_or_optional",
                     &[optional(), optional()],
                     optional(),
-                    built_in,
+                    intrinsic,
                 )
             }],
         ),
@@ -46,7 +46,7 @@ pub fn functions() -> Vec<Function> {
             "orValue",
             vec![Overload {
                 member: true,
-                ..Overload::built_in("optional_orValue_value", &[optional(), v()], v(), built_in)
+                ..Overload::built_in("optional_orValue_value", &[optional(), v()], v(), intrinsic)
             }],
         ),
         Function::new(
@@ -55,7 +55,7 @@ pub fn functions() -> Vec<Function> {
                 "select_optional_field",
                 &[Type::Dyn, Type::String],
                 optional(),
-                built_in,
+                intrinsic,
             )],
         ),
         Function::new(
@@ -65,25 +65,25 @@ pub fn functions() -> Vec<Function> {
                     "list_optindex_optional_int",
                     &[list(), Type::Int],
                     optional(),
-                    built_in,
+                    intrinsic,
                 ),
                 Overload::built_in(
                     "optional_list_optindex_optional_int",
                     &[Type::optional(list()), Type::Int],
                     optional(),
-                    built_in,
+                    intrinsic,
                 ),
                 Overload::built_in(
                     "map_optindex_optional_value",
                     &[map(), Type::Param("K")],
                     optional(),
-                    built_in,
+                    intrinsic,
                 ),
                 Overload::built_in(
                     "optional_map_optindex_optional_value",
                     &[Type::optional(map()), Type::Param("K")],
                     optional(),
-                    built_in,
+                    intrinsic,
                 ),
             ],
         ),
@@ -111,7 +111,7 @@ fn of_non_zero<'a>(context: &mut Context, args: &[Val<'a>]) -> Result<'a> {
         Some(Val::String(s)) => s.is_empty(),
         Some(Val::Bytes(b)) => b.is_empty(),
         Some(Val::Duration(nanos)) => *nanos == 0,
-        // Go's zero time is the first moment of the year 1.
+        // Go's zero time is the start of year 1.
         Some(Val::Timestamp(at)) => at.secs == MIN_SECS && at.nanos == 0,
         Some(Val::List(list)) => !list.is_typed() && list.is_empty(),
         Some(Val::Map(map)) => !map.is_typed() && map.is_empty(),
@@ -163,7 +163,10 @@ fn unwrap<'a>(_: &mut Context, args: &[Val<'a>]) -> Result<'a> {
             Val::Optional(Some(value)) => values.push((*value).clone()),
             Val::Optional(None) => {}
             other => {
-                return Err(EvalError::new(format!("value {} is not optional", other.show())));
+                return Err(EvalError::new(format!(
+                    "value {} is not optional",
+                    other.to_go_string()
+                )));
             }
         }
     }

@@ -5,8 +5,8 @@ use crate::function::Context;
 use crate::types::Type;
 use crate::value::Val;
 
-/// Never called: the evaluator has its own way with the function.
-pub(super) fn built_in<'a>(_: &mut Context, _: &[Val<'a>]) -> Result<Val<'a>, EvalError> {
+/// A placeholder for functions that the evaluator implements directly. It is never called.
+pub(super) fn intrinsic<'a>(_: &mut Context, _: &[Val<'a>]) -> Result<Val<'a>, EvalError> {
     Err(EvalError::no_such_overload())
 }
 
@@ -22,8 +22,7 @@ pub(super) fn map_of_ab() -> Type {
     Type::map(a(), Type::Param("B"))
 }
 
-/// An error as the evaluator has it when the first argument is of a type that the function, named
-/// `function`, knows nothing of.
-pub(super) fn unknown_to(function: &str) -> EvalError {
+/// Returns cel-go's error for a first argument whose type does not support `function` at all.
+pub(super) fn unsupported_operand(function: &str) -> EvalError {
     EvalError::new(format!("no such overload: {function}"))
 }

@@ -1,4 +1,4 @@
-//! The tree of an expression, its nodes in one vector.
+//! The AST of an expression. All nodes are stored in one vector.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ pub struct Ast {
 #[derive(Clone, Debug)]
 pub struct Node {
     /// Byte offset in the text.
-    pub at: u32,
-    pub kind: Kind,
+    pub offset: u32,
+    pub kind: ExprKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -31,29 +31,29 @@ pub enum Literal {
 }
 
 #[derive(Clone, Debug)]
-pub enum Kind {
+pub enum ExprKind {
     Literal(Literal),
     /// A leading dot is part of the name.
     Ident(Arc<str>),
     Select {
         operand: Id,
         field: Arc<str>,
-        /// Made by `has`: whether the field is there.
+        /// Set by `has()`: only tests whether the field exists.
         test_only: bool,
     },
-    /// Operators are functions named as `_+_`.
+    /// A function call. Operators are functions with names like `_+_`.
     Call {
         function: Arc<str>,
         target: Option<Id>,
         args: Box<[Id]>,
     },
     List {
-        items: Box<[Item]>,
+        items: Box<[ListItem]>,
     },
     Map {
-        entries: Box<[Entry]>,
+        entries: Box<[MapEntry]>,
     },
-    /// A message of a named type; Kubernetes declares none.
+    /// A protobuf message literal. Kubernetes declares no message types.
     Struct {
         name: Arc<str>,
         fields: Box<[(Arc<str>, Id)]>,
@@ -62,15 +62,15 @@ pub enum Kind {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Item {
+pub struct ListItem {
     pub value: Id,
-    /// `[?x]`: the value is an optional, left out when empty.
+    /// `[?x]`: the value is an optional and is omitted if it is empty.
     pub optional: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Entry {
-    pub at: u32,
+pub struct MapEntry {
+    pub offset: u32,
     pub key: Id,
     pub value: Id,
     /// `{?k: v}`.
@@ -81,9 +81,9 @@ pub struct Entry {
 #[derive(Clone, Debug)]
 pub struct Comprehension {
     pub range: Id,
-    /// Item, or key; with `var2` index or key.
+    /// The list item or map key. If `var2` is set, this is the list index or map key.
     pub var: Arc<str>,
-    /// Item, or value of the key.
+    /// The list item or map value.
     pub var2: Option<Arc<str>>,
     pub accumulator: Arc<str>,
     pub init: Id,
@@ -109,14 +109,14 @@ impl Ast {
         &self.nodes[id.0 as usize]
     }
 
-    pub fn kind(&self, id: Id) -> &Kind {
+    pub fn kind(&self, id: Id) -> &ExprKind {
         &self.node(id).kind
     }
 
-    pub(super) fn push(&mut self, at: u32, kind: Kind) -> Id {
+    pub(super) fn push(&mut self, offset: u32, kind: ExprKind) -> Id {
         // Bounded by `MAX_NODES`, which the parser checks.
         let id = Id(self.nodes.len() as u32);
-        self.nodes.push(Node { at, kind });
+        self.nodes.push(Node { offset, kind });
         id
     }
 }

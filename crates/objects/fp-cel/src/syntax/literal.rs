@@ -1,12 +1,13 @@
-//! The value of a string or bytes token (`parser/unescape.go`).
+//! Decodes string and bytes literals (`parser/unescape.go`).
 
-/// The bytes between the quotes, escapes resolved; `token` is without the `b` of bytes.
+/// Strips the quotes and resolves escape sequences. `token` must not include the `b` prefix of a
+/// bytes literal.
 pub fn unquote(token: &str, is_bytes: bool) -> Result<Vec<u8>, &'static str> {
     let token = token.replace("\r\n", "\n").replace('\r', "\n");
     let raw = token.starts_with(['r', 'R']);
     let quoted = &token[usize::from(raw)..];
     let width = if quoted.starts_with("\"\"\"") || quoted.starts_with("'''") { 3 } else { 1 };
-    // `""` is no opening of three.
+    // The token is too short to be triple-quoted.
     let width = if quoted.len() < 2 * width { 1 } else { width };
     let inner = &quoted[width..quoted.len() - width];
     if raw || !inner.contains('\\') {
@@ -22,9 +23,9 @@ pub fn unquote(token: &str, is_bytes: bool) -> Result<Vec<u8>, &'static str> {
     Ok(out)
 }
 
-/// Resolves the escape after a backslash; returns what follows it.
+/// Decodes the escape sequence after a backslash and returns the remaining input.
 fn unescape<'t>(rest: &'t str, is_bytes: bool, out: &mut Vec<u8>) -> Result<&'t str, &'static str> {
-    const BROKEN: &str = "unable to unescape string";
+    const INVALID_ESCAPE: &str = "unable to unescape string";
     let c = rest.chars().next().ok_or("unable to unescape string, found '\\' as last character")?;
     let rest = &rest[c.len_utf8()..];
     let plain = match c {
@@ -44,16 +45,17 @@ fn unescape<'t>(rest: &'t str, is_bytes: bool, out: &mut Vec<u8>) -> Result<&'t 
     }
     let (digits, radix, skip) = match c {
         'x' | 'X' => (rest.get(..2), 16, 2),
-        'u' | 'U' if is_bytes => return Err(BROKEN),
+        'u' | 'U' if is_bytes => return Err(INVALID_ESCAPE),
         'u' => (rest.get(..4), 16, 4),
         'U' => (rest.get(..8), 16, 8),
         '0'..='3' => (rest.get(..2), 8, 2),
-        _ => return Err(BROKEN),
+        _ => return Err(INVALID_ESCAPE),
     };
     let lead = if radix == 8 { c.to_digit(8).unwrap_or_default() << 6 } else { 0 };
-    let code = digits.and_then(|d| u32::from_str_radix(d, radix).ok()).ok_or(BROKEN)? + lead;
+    let code =
+        digits.and_then(|d| u32::from_str_radix(d, radix).ok()).ok_or(INVALID_ESCAPE)? + lead;
     if is_bytes {
-        out.push(u8::try_from(code).map_err(|_| BROKEN)?);
+        out.push(u8::try_from(code).map_err(|_| INVALID_ESCAPE)?);
     } else {
         let c = char::from_u32(code).ok_or("invalid unicode code point")?;
         out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());

@@ -1,45 +1,51 @@
-//! Macros: calls that stand for other trees (`parser/macro.go`, `cel/library.go` of optionals,
+//! Macro expansion (`parser/macro.go`, the optional macros in `cel/library.go`,
 //! `ext/comprehensions.go`, `ext/lists.go`).
 
 use std::sync::Arc;
 
 use super::ACCUMULATOR;
-use super::ast::{Comprehension, Id, Item, Kind, Literal};
-use super::parser::{Parsed, Parser};
+use super::ast::{Comprehension, ExprKind, Id, ListItem, Literal};
+use super::parser::{ParseResult, Parser};
 
-/// The accumulator as it was once called; no variable may have this name.
+/// cel-go's former name for the accumulator. It is still reserved.
 const OLD_ACCUMULATOR: &str = "__result__";
 const UNUSED: &str = "#unused";
-const SORTED: &str = "@__sortBy_input__";
+const SORT_INPUT: &str = "@__sortBy_input__";
 
 /// The variables of a loop.
 type Vars = (Arc<str>, Option<Arc<str>>);
 
 /// Expands `has(a.b)`.
-pub fn global(p: &mut Parser<'_>, at: u32, name: &str, args: &[Id]) -> Parsed<Option<Id>> {
+pub fn expand_global(
+    p: &mut Parser<'_>,
+    offset: u32,
+    name: &str,
+    args: &[Id],
+) -> ParseResult<Option<Id>> {
     let ("has", [arg]) = (name, args) else { return Ok(None) };
     let node = p.ast.node(*arg);
     match &node.kind {
-        Kind::Select { operand, field, test_only: false } => {
-            let kind = Kind::Select { operand: *operand, field: field.clone(), test_only: true };
-            p.node(at, kind).map(Some)
+        ExprKind::Select { operand, field, test_only: false } => {
+            let kind =
+                ExprKind::Select { operand: *operand, field: field.clone(), test_only: true };
+            p.node(offset, kind).map(Some)
         }
         _ => {
-            let at = node.at;
-            p.error(at, "invalid argument to has() macro").map(Some)
+            let offset = node.offset;
+            p.error(offset, "invalid argument to has() macro").map(Some)
         }
     }
 }
 
-/// Expands a call of a member, if the name and number of arguments are those of a macro.
-pub fn member(
+/// Expands a member call if its name and number of arguments match a macro.
+pub fn expand_member(
     p: &mut Parser<'_>,
-    at: u32,
+    offset: u32,
     name: &str,
     target: Id,
     args: &[Id],
-) -> Parsed<Option<Id>> {
-    let mut m = Maker { p, at };
+) -> ParseResult<Option<Id>> {
+    let mut m = Expander { p, offset };
     let expanded = match (name, args) {
         ("all", [v, test]) => m.quantifier(Quantifier::All, target, *v, None, *test),
         ("exists", [v, test]) => m.quantifier(Quantifier::Exists, target, *v, None, *test),
@@ -52,17 +58,21 @@ pub fn member(
         ("map", [v, to]) => m.map(target, *v, None, *to),
         ("map", [v, filter, to]) => m.map(target, *v, Some(*filter), *to),
         ("filter", [v, filter]) => m.map(target, *v, Some(*filter), *v),
-        ("transformList", [v, w, to]) => m.transform(target, (*v, *w), None, Into::List(*to)),
+        ("transformList", [v, w, to]) => {
+            m.transform(target, (*v, *w), None, CollectInto::List(*to))
+        }
         ("transformList", [v, w, filter, to]) => {
-            m.transform(target, (*v, *w), Some(*filter), Into::List(*to))
+            m.transform(target, (*v, *w), Some(*filter), CollectInto::List(*to))
         }
-        ("transformMap", [v, w, to]) => m.transform(target, (*v, *w), None, Into::Map(*to)),
+        ("transformMap", [v, w, to]) => m.transform(target, (*v, *w), None, CollectInto::Map(*to)),
         ("transformMap", [v, w, filter, to]) => {
-            m.transform(target, (*v, *w), Some(*filter), Into::Map(*to))
+            m.transform(target, (*v, *w), Some(*filter), CollectInto::Map(*to))
         }
-        ("transformMapEntry", [v, w, to]) => m.transform(target, (*v, *w), None, Into::Entry(*to)),
+        ("transformMapEntry", [v, w, to]) => {
+            m.transform(target, (*v, *w), None, CollectInto::Entry(*to))
+        }
         ("transformMapEntry", [v, w, filter, to]) => {
-            m.transform(target, (*v, *w), Some(*filter), Into::Entry(*to))
+            m.transform(target, (*v, *w), Some(*filter), CollectInto::Entry(*to))
         }
         ("optMap" | "optFlatMap", [v, to]) => m.optional(name, target, *v, *to),
         ("sortBy", [v, key]) => m.sort_by(target, *v, *key),
@@ -79,71 +89,74 @@ enum Quantifier {
 }
 
 #[derive(Clone, Copy)]
-enum Into {
+enum CollectInto {
     List(Id),
     Map(Id),
     Entry(Id),
 }
 
-/// Makes nodes at the place of the macro's call.
-struct Maker<'p, 't> {
+/// Creates AST nodes at the source position of the macro call.
+struct Expander<'p, 't> {
     p: &'p mut Parser<'t>,
-    at: u32,
+    offset: u32,
 }
 
-impl Maker<'_, '_> {
-    fn call(&mut self, function: &str, args: &[Id]) -> Parsed {
-        self.p.call(self.at, function, args)
+impl Expander<'_, '_> {
+    fn call(&mut self, function: &str, args: &[Id]) -> ParseResult {
+        self.p.call(self.offset, function, args)
     }
 
-    fn member(&mut self, function: &str, target: Id, args: &[Id]) -> Parsed {
+    fn expand_member(&mut self, function: &str, target: Id, args: &[Id]) -> ParseResult {
         let function = function.into();
-        self.p.node(self.at, Kind::Call { function, target: Some(target), args: args.into() })
+        self.p
+            .node(self.offset, ExprKind::Call { function, target: Some(target), args: args.into() })
     }
 
-    fn literal(&mut self, literal: Literal) -> Parsed {
-        self.p.node(self.at, Kind::Literal(literal))
+    fn literal(&mut self, literal: Literal) -> ParseResult {
+        self.p.node(self.offset, ExprKind::Literal(literal))
     }
 
-    fn ident(&mut self, name: &str) -> Parsed {
-        self.p.node(self.at, Kind::Ident(name.into()))
+    fn ident(&mut self, name: &str) -> ParseResult {
+        self.p.node(self.offset, ExprKind::Ident(name.into()))
     }
 
-    fn accumulator(&mut self) -> Parsed {
+    fn accumulator(&mut self) -> ParseResult {
         self.ident(ACCUMULATOR)
     }
 
-    fn list(&mut self, items: &[Id]) -> Parsed {
-        let items = items.iter().map(|value| Item { value: *value, optional: false }).collect();
-        self.p.node(self.at, Kind::List { items })
+    fn list(&mut self, items: &[Id]) -> ParseResult {
+        let items = items.iter().map(|value| ListItem { value: *value, optional: false }).collect();
+        self.p.node(self.offset, ExprKind::List { items })
     }
 
-    /// The name of a variable, or an error node in its stead.
-    fn var(&mut self, arg: Id, why: &str) -> Parsed<Result<Arc<str>, Id>> {
+    /// Returns the name of a loop variable, or an error node if `arg` is not a valid name.
+    fn var(&mut self, arg: Id, reason: &str) -> ParseResult<Result<Arc<str>, Id>> {
         let node = self.p.ast.node(arg);
-        let at = node.at;
-        let Kind::Ident(name) = &node.kind else { return self.p.error(at, why).map(Err) };
+        let offset = node.offset;
+        let ExprKind::Ident(name) = &node.kind else {
+            return self.p.error(offset, reason).map(Err);
+        };
         if **name == *ACCUMULATOR || **name == *OLD_ACCUMULATOR {
-            let why = "iteration variable overwrites accumulator variable";
-            return self.p.error(at, why).map(Err);
+            let reason = "iteration variable overwrites accumulator variable";
+            return self.p.error(offset, reason).map(Err);
         }
         Ok(Ok(name.clone()))
     }
 
-    fn vars(&mut self, v: Id, w: Option<Id>) -> Parsed<Result<Vars, Id>> {
-        const WHY: &str = "argument must be a simple name";
-        let first = match self.var(v, WHY)? {
+    fn vars(&mut self, v: Id, w: Option<Id>) -> ParseResult<Result<Vars, Id>> {
+        const NOT_A_NAME: &str = "argument must be a simple name";
+        let first = match self.var(v, NOT_A_NAME)? {
             Ok(name) => name,
             Err(error) => return Ok(Err(error)),
         };
         let Some(w) = w else { return Ok(Ok((first, None))) };
-        let second = match self.var(w, WHY)? {
+        let second = match self.var(w, NOT_A_NAME)? {
             Ok(name) => name,
             Err(error) => return Ok(Err(error)),
         };
         if first == second {
-            let at = self.p.ast.node(w).at;
-            let error = self.p.error(at, format!("duplicate variable name: {first}"))?;
+            let offset = self.p.ast.node(w).offset;
+            let error = self.p.error(offset, format!("duplicate variable name: {first}"))?;
             return Ok(Err(error));
         }
         Ok(Ok((first, Some(second))))
@@ -156,7 +169,7 @@ impl Maker<'_, '_> {
         v: Id,
         w: Option<Id>,
         test: Id,
-    ) -> Parsed {
+    ) -> ParseResult {
         let (var, var2) = match self.vars(v, w)? {
             Ok(vars) => vars,
             Err(error) => return Ok(error),
@@ -165,30 +178,30 @@ impl Maker<'_, '_> {
         match kind {
             Quantifier::All => {
                 init = self.literal(Literal::Bool(true))?;
-                let so_far = self.accumulator()?;
-                condition = self.call("@not_strictly_false", &[so_far])?;
-                let so_far = self.accumulator()?;
-                step = self.call("_&&_", &[so_far, test])?;
+                let accu = self.accumulator()?;
+                condition = self.call("@not_strictly_false", &[accu])?;
+                let accu = self.accumulator()?;
+                step = self.call("_&&_", &[accu, test])?;
                 result = self.accumulator()?;
             }
             Quantifier::Exists => {
                 init = self.literal(Literal::Bool(false))?;
-                let so_far = self.accumulator()?;
-                let not = self.call("!_", &[so_far])?;
+                let accu = self.accumulator()?;
+                let not = self.call("!_", &[accu])?;
                 condition = self.call("@not_strictly_false", &[not])?;
-                let so_far = self.accumulator()?;
-                step = self.call("_||_", &[so_far, test])?;
+                let accu = self.accumulator()?;
+                step = self.call("_||_", &[accu, test])?;
                 result = self.accumulator()?;
             }
             Quantifier::One => {
                 init = self.literal(Literal::Int(0))?;
                 condition = self.literal(Literal::Bool(true))?;
-                let (so_far, one) = (self.accumulator()?, self.literal(Literal::Int(1))?);
-                let more = self.call("_+_", &[so_far, one])?;
-                let same = self.accumulator()?;
-                step = self.call("_?_:_", &[test, more, same])?;
-                let (so_far, one) = (self.accumulator()?, self.literal(Literal::Int(1))?);
-                result = self.call("_==_", &[so_far, one])?;
+                let (accu, one) = (self.accumulator()?, self.literal(Literal::Int(1))?);
+                let incremented = self.call("_+_", &[accu, one])?;
+                let unchanged = self.accumulator()?;
+                step = self.call("_?_:_", &[test, incremented, unchanged])?;
+                let (accu, one) = (self.accumulator()?, self.literal(Literal::Int(1))?);
+                result = self.call("_==_", &[accu, one])?;
             }
         }
         self.comprehension(range, (var, var2), init, condition, step, result)
@@ -202,75 +215,87 @@ impl Maker<'_, '_> {
         condition: Id,
         step: Id,
         result: Id,
-    ) -> Parsed {
+    ) -> ParseResult {
         let accumulator = ACCUMULATOR.into();
         let all = Comprehension { range, var, var2, accumulator, init, condition, step, result };
-        self.p.node(self.at, Kind::Comprehension(Box::new(all)))
+        self.p.node(self.offset, ExprKind::Comprehension(Box::new(all)))
     }
 
-    fn map(&mut self, range: Id, v: Id, filter: Option<Id>, to: Id) -> Parsed {
+    fn map(&mut self, range: Id, v: Id, filter: Option<Id>, to: Id) -> ParseResult {
         let var = match self.var(v, "argument is not an identifier")? {
             Ok(name) => name,
             Err(error) => return Ok(error),
         };
-        self.collect(range, (var, None), filter, Into::List(to))
+        self.collect(range, (var, None), filter, CollectInto::List(to))
     }
 
-    fn transform(&mut self, range: Id, (v, w): (Id, Id), filter: Option<Id>, to: Into) -> Parsed {
+    fn transform(
+        &mut self,
+        range: Id,
+        (v, w): (Id, Id),
+        filter: Option<Id>,
+        to: CollectInto,
+    ) -> ParseResult {
         match self.vars(v, Some(w))? {
             Ok(vars) => self.collect(range, vars, filter, to),
             Err(error) => Ok(error),
         }
     }
 
-    fn collect(&mut self, range: Id, vars: Vars, filter: Option<Id>, to: Into) -> Parsed {
+    fn collect(
+        &mut self,
+        range: Id,
+        vars: Vars,
+        filter: Option<Id>,
+        to: CollectInto,
+    ) -> ParseResult {
         let init = match to {
-            Into::List(_) => self.list(&[])?,
-            _ => self.p.node(self.at, Kind::Map { entries: Box::default() })?,
+            CollectInto::List(_) => self.list(&[])?,
+            _ => self.p.node(self.offset, ExprKind::Map { entries: Box::default() })?,
         };
         let condition = self.literal(Literal::Bool(true))?;
-        let so_far = self.accumulator()?;
+        let accu = self.accumulator()?;
         let mut step = match to {
-            Into::List(to) => {
+            CollectInto::List(to) => {
                 let one = self.list(&[to])?;
-                self.call("_+_", &[so_far, one])?
+                self.call("_+_", &[accu, one])?
             }
-            Into::Map(to) => {
+            CollectInto::Map(to) => {
                 let key = self.ident(&vars.0)?;
-                self.call("cel.@mapInsert", &[so_far, key, to])?
+                self.call("cel.@mapInsert", &[accu, key, to])?
             }
-            Into::Entry(to) => self.call("cel.@mapInsert", &[so_far, to])?,
+            CollectInto::Entry(to) => self.call("cel.@mapInsert", &[accu, to])?,
         };
         if let Some(filter) = filter {
-            let same = self.accumulator()?;
-            step = self.call("_?_:_", &[filter, step, same])?;
+            let unchanged = self.accumulator()?;
+            step = self.call("_?_:_", &[filter, step, unchanged])?;
         }
         let result = self.accumulator()?;
         self.comprehension(range, vars, init, condition, step, result)
     }
 
-    /// A loop that never runs, whose accumulator gives a value a name.
-    fn bind(&mut self, name: Arc<str>, value: Id, result: Id) -> Parsed {
+    /// Binds `value` to `name`, by making it the accumulator of a loop that never runs.
+    fn bind(&mut self, name: Arc<str>, value: Id, result: Id) -> ParseResult {
         let range = self.list(&[])?;
         let condition = self.literal(Literal::Bool(false))?;
         let step = self.ident(&name)?;
         let (var, var2, init) = (UNUSED.into(), None, value);
         let all =
             Comprehension { range, var, var2, accumulator: name, init, condition, step, result };
-        self.p.node(self.at, Kind::Comprehension(Box::new(all)))
+        self.p.node(self.offset, ExprKind::Comprehension(Box::new(all)))
     }
 
-    fn optional(&mut self, name: &str, target: Id, v: Id, to: Id) -> Parsed {
+    fn optional(&mut self, name: &str, target: Id, v: Id, to: Id) -> ParseResult {
         let node = self.p.ast.node(v);
-        let Kind::Ident(var) = &node.kind else {
-            let at = node.at;
-            let why = format!("{name}() variable name must be a simple identifier");
-            return self.p.error(at, why);
+        let ExprKind::Ident(var) = &node.kind else {
+            let offset = node.offset;
+            let reason = format!("{name}() variable name must be a simple identifier");
+            return self.p.error(offset, reason);
         };
         let var = var.clone();
-        let has = self.member("hasValue", target, &[])?;
-        let again = copy(self.p, target)?;
-        let value = self.member("value", again, &[])?;
+        let has = self.expand_member("hasValue", target, &[])?;
+        let target_copy = copy(self.p, target)?;
+        let value = self.expand_member("value", target_copy, &[])?;
         let mut mapped = self.bind(var, value, to)?;
         if name == "optMap" {
             mapped = self.call("optional.of", &[mapped])?;
@@ -279,61 +304,64 @@ impl Maker<'_, '_> {
         self.call("_?_:_", &[has, mapped, none])
     }
 
-    fn sort_by(&mut self, target: Id, v: Id, key: Id) -> Parsed {
+    fn sort_by(&mut self, target: Id, v: Id, key: Id) -> ParseResult {
         let node = self.p.ast.node(target);
-        if matches!(node.kind, Kind::Literal(_) | Kind::Map { .. } | Kind::Struct { .. }) {
-            let at = node.at;
-            let why = "sortBy can only be applied to a list, identifier, comprehension, call or \
+        if matches!(
+            node.kind,
+            ExprKind::Literal(_) | ExprKind::Map { .. } | ExprKind::Struct { .. }
+        ) {
+            let offset = node.offset;
+            let reason = "sortBy can only be applied to a list, identifier, comprehension, call or \
                        select expression";
-            return self.p.error(at, why);
+            return self.p.error(offset, reason);
         }
-        let range = self.ident(SORTED)?;
+        let range = self.ident(SORT_INPUT)?;
         let keys = self.map(range, v, None, key)?;
-        let input = self.ident(SORTED)?;
-        let sorted = self.member("@sortByAssociatedKeys", input, &[keys])?;
-        self.bind(SORTED.into(), target, sorted)
+        let input = self.ident(SORT_INPUT)?;
+        let sorted = self.expand_member("@sortByAssociatedKeys", input, &[keys])?;
+        self.bind(SORT_INPUT.into(), target, sorted)
     }
 }
 
-/// A copy of a tree, node by node.
-fn copy(p: &mut Parser<'_>, id: Id) -> Parsed {
+/// Makes a deep copy of a subtree.
+fn copy(p: &mut Parser<'_>, id: Id) -> ParseResult {
     let node = p.ast.node(id).clone();
-    let all = |p: &mut Parser<'_>, ids: &[Id]| -> Parsed<Vec<Id>> {
+    let all = |p: &mut Parser<'_>, ids: &[Id]| -> ParseResult<Vec<Id>> {
         ids.iter().map(|id| copy(p, *id)).collect()
     };
     let kind = match node.kind {
-        Kind::Literal(_) | Kind::Ident(_) => node.kind,
-        Kind::Select { operand, field, test_only } => {
-            Kind::Select { operand: copy(p, operand)?, field, test_only }
+        ExprKind::Literal(_) | ExprKind::Ident(_) => node.kind,
+        ExprKind::Select { operand, field, test_only } => {
+            ExprKind::Select { operand: copy(p, operand)?, field, test_only }
         }
-        Kind::Call { function, target, args } => {
+        ExprKind::Call { function, target, args } => {
             let target = target.map(|t| copy(p, t)).transpose()?;
-            Kind::Call { function, target, args: all(p, &args)?.into() }
+            ExprKind::Call { function, target, args: all(p, &args)?.into() }
         }
-        Kind::List { mut items } => {
+        ExprKind::List { mut items } => {
             for item in &mut items {
                 item.value = copy(p, item.value)?;
             }
-            Kind::List { items }
+            ExprKind::List { items }
         }
-        Kind::Map { mut entries } => {
+        ExprKind::Map { mut entries } => {
             for entry in &mut entries {
                 (entry.key, entry.value) = (copy(p, entry.key)?, copy(p, entry.value)?);
             }
-            Kind::Map { entries }
+            ExprKind::Map { entries }
         }
-        Kind::Struct { name, mut fields } => {
+        ExprKind::Struct { name, mut fields } => {
             for (_, value) in &mut fields {
                 *value = copy(p, *value)?;
             }
-            Kind::Struct { name, fields }
+            ExprKind::Struct { name, fields }
         }
-        Kind::Comprehension(mut c) => {
+        ExprKind::Comprehension(mut c) => {
             for id in [&mut c.range, &mut c.init, &mut c.condition, &mut c.step, &mut c.result] {
                 *id = copy(p, *id)?;
             }
-            Kind::Comprehension(c)
+            ExprKind::Comprehension(c)
         }
     };
-    p.node(node.at, kind)
+    p.node(node.offset, kind)
 }

@@ -1,18 +1,18 @@
-//! The grammar (`parser/gen/CEL.g4`, `parser/parser.go`).
+//! A recursive descent parser for CEL (`parser/gen/CEL.g4`, `parser/parser.go`).
 
 mod primary;
 
-use super::ast::{Ast, Id, Kind, Literal};
+use super::ast::{Ast, ExprKind, Id, Literal};
 use super::lex::{self, Token, lex};
-use super::parser::{Parsed, Parser, RULES, Rule, Stop};
+use super::parser::{Abort, ParseResult, Parser, RULES, Rule};
 use super::{MAX_CODE_POINTS, macros};
 use crate::issue::Issues;
 
-/// What an expression may start with, as the message lists it.
-const STARTS: &str = "'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, \
+/// The tokens that can start an expression, as listed in error messages.
+const EXPR_START_TOKENS: &str = "'[', '{', '(', '.', '-', '!', 'true', 'false', 'null', NUM_FLOAT, NUM_INT, \
                       NUM_UINT, STRING, BYTES, IDENTIFIER";
 const RELATIONS: [&str; 7] = ["==", "!=", "<", "<=", ">=", ">", "in"];
-/// Words of the language, or kept for it, beside the literals and `in`.
+/// The reserved words, apart from `true`, `false`, `null` and `in`.
 pub(crate) const RESERVED: [&str; 17] = [
     "as",
     "break",
@@ -33,22 +33,22 @@ pub(crate) const RESERVED: [&str; 17] = [
     "while",
 ];
 
-/// Parses an expression and expands its macros.
+/// Parses an expression and expands its macros. Also returns the number of nodes created.
 pub fn parse(text: &str) -> (Result<Ast, Issues>, usize) {
     let mut issues = Issues::default();
-    // As many bytes as code points at least.
+    // The byte length is an upper bound on the number of code points.
     if text.len() > MAX_CODE_POINTS {
         let n = text.chars().count();
         if n > MAX_CODE_POINTS {
-            let why = "expression code point size exceeds limit: size:";
-            issues.push(None, format!("{why} {n}, limit {MAX_CODE_POINTS}"));
+            let reason = "expression code point size exceeds limit: size:";
+            issues.push(None, format!("{reason} {n}, limit {MAX_CODE_POINTS}"));
             return (Err(issues), 0);
         }
     }
     let tokens = lex(text, &mut issues);
     let mut parser = Parser { tokens, next: 0, ast: Ast::new(), issues, depth: [0; RULES] };
-    // A failure has been told as an issue.
-    if let Ok(root) = parser.whole() {
+    // Any failure has already been recorded as an issue.
+    if let Ok(root) = parser.parse_root() {
         parser.ast.root = root;
     }
     let n_nodes = parser.ast.len();
@@ -56,57 +56,59 @@ pub fn parse(text: &str) -> (Result<Ast, Issues>, usize) {
 }
 
 impl<'t> Parser<'t> {
-    fn whole(&mut self) -> Parsed {
+    fn parse_root(&mut self) -> ParseResult {
         let root = self.expr()?;
-        if self.peek().kind != lex::Kind::End {
-            let follows = self.tokens.get(self.next + 1).map(|t| t.kind);
-            let how = if follows == Some(lex::Kind::End) { "extraneous" } else { "mismatched" };
-            return self.unexpected(how, "<EOF>");
+        if self.peek().kind != lex::TokenKind::Eof {
+            let lookahead = self.tokens.get(self.next + 1).map(|t| t.kind);
+            let problem =
+                if lookahead == Some(lex::TokenKind::Eof) { "extraneous" } else { "mismatched" };
+            return self.unexpected(problem, "<EOF>");
         }
         Ok(root)
     }
 
-    fn unexpected<T>(&mut self, how: &str, expected: &str) -> Parsed<T> {
-        self.told(how, expected);
-        Err(Stop)
+    fn unexpected<T>(&mut self, problem: &str, expected: &str) -> ParseResult<T> {
+        self.report_unexpected(problem, expected);
+        Err(Abort)
     }
 
-    fn told(&mut self, how: &str, expected: &str) {
+    fn report_unexpected(&mut self, problem: &str, expected: &str) {
         let token = self.peek();
-        let message = format!("Syntax error: {how} input '{}' expecting {expected}", token.text);
-        self.issues.push(Some(token.at), message);
+        let message =
+            format!("Syntax error: {problem} input '{}' expecting {expected}", token.text);
+        self.issues.push(Some(token.offset), message);
     }
 
-    /// Takes a sign. As ANTLR does, a token that stands before it is passed over, and if the sign
-    /// is only left out (what is there could follow it), it is taken as if it were there.
-    fn expect(&mut self, sign: &str, expected: &str) -> Parsed<Token<'t>> {
-        if self.peek().is(sign) {
-            return Ok(self.take());
+    /// Consumes `symbol`, with ANTLR's error recovery: one extra token before it is skipped, and a
+    /// missing symbol is assumed if the current token could follow it.
+    fn expect(&mut self, symbol: &str, expected: &str) -> ParseResult<Token<'t>> {
+        if self.peek().is(symbol) {
+            return Ok(self.bump());
         }
-        if self.tokens.get(self.next + 1).is_some_and(|t| t.is(sign)) {
-            self.told("extraneous", expected);
-            self.take();
-            return Ok(self.take());
+        if self.tokens.get(self.next + 1).is_some_and(|t| t.is(symbol)) {
+            self.report_unexpected("extraneous", expected);
+            self.bump();
+            return Ok(self.bump());
         }
         let token = self.peek();
-        let could_follow = if sign == ":" { starts(token) } else { follows_operand(token) };
+        let could_follow = if symbol == ":" { starts_expr(token) } else { follows_operand(token) };
         if could_follow && !expected.starts_with('{') {
             let message = format!("Syntax error: missing {expected} at '{}'", token.text);
-            self.issues.push(Some(token.at), message);
+            self.issues.push(Some(token.offset), message);
             return Ok(token);
         }
         self.unexpected("mismatched", expected)
     }
 
-    fn expr(&mut self) -> Parsed {
+    fn expr(&mut self) -> ParseResult {
         self.enter(Rule::Expr)?;
         let condition = self.logical("||", "_||_")?;
         let result = if self.peek().is("?") {
-            let at = self.take().at;
+            let offset = self.bump().offset;
             let yes = self.logical("||", "_||_")?;
             self.expect(":", "':'")?;
             let no = self.expr()?;
-            self.call(at, "_?_:_", &[condition, yes, no])?
+            self.call(offset, "_?_:_", &[condition, yes, no])?
         } else {
             condition
         };
@@ -114,49 +116,50 @@ impl<'t> Parser<'t> {
         Ok(result)
     }
 
-    /// A chain of `||` or, within one, of `&&`, as a balanced tree.
-    fn logical(&mut self, sign: &str, function: &str) -> Parsed {
+    /// Parses a chain of `||` or `&&` into a balanced tree.
+    fn logical(&mut self, symbol: &str, function: &str) -> ParseResult {
         let mut terms = Vec::new();
-        let mut ats = Vec::new();
+        let mut offsets = Vec::new();
         loop {
-            let term = if sign == "||" { self.logical("&&", "_&&_") } else { self.relation() };
+            let term = if symbol == "||" { self.logical("&&", "_&&_") } else { self.relation() };
             terms.push(term?);
-            if !self.peek().is(sign) {
+            if !self.peek().is(symbol) {
                 break;
             }
-            ats.push(self.take().at);
+            offsets.push(self.bump().offset);
         }
-        self.balanced(function, &terms, &ats)
+        self.balanced(function, &terms, &offsets)
     }
 
-    fn balanced(&mut self, function: &str, terms: &[Id], ats: &[u32]) -> Parsed {
-        if ats.is_empty() {
+    fn balanced(&mut self, function: &str, terms: &[Id], offsets: &[u32]) -> ParseResult {
+        if offsets.is_empty() {
             return Ok(terms[0]);
         }
-        let mid = ats.len() / 2;
-        let left = self.balanced(function, &terms[..=mid], &ats[..mid])?;
-        let right = self.balanced(function, &terms[mid + 1..], &ats[mid + 1..])?;
-        self.call(ats[mid], function, &[left, right])
+        let mid = offsets.len() / 2;
+        let left = self.balanced(function, &terms[..=mid], &offsets[..mid])?;
+        let right = self.balanced(function, &terms[mid + 1..], &offsets[mid + 1..])?;
+        self.call(offsets[mid], function, &[left, right])
     }
 
-    fn relation(&mut self) -> Parsed {
+    fn relation(&mut self) -> ParseResult {
         self.enter(Rule::Relation)?;
         let mut left = self.calc(0)?;
         let mut n = 1;
-        while self.peek().kind == lex::Kind::Sign && RELATIONS.contains(&self.peek().text) {
+        while self.peek().kind == lex::TokenKind::Symbol && RELATIONS.contains(&self.peek().text) {
             self.enter(Rule::Relation)?;
             n += 1;
-            let op = self.take();
+            let op = self.bump();
             let right = self.calc(0)?;
             let function = if op.text == "in" { "@in".into() } else { format!("_{}_", op.text) };
-            left = self.call(op.at, &function, &[left, right])?;
+            left = self.call(op.offset, &function, &[left, right])?;
         }
         self.leave(Rule::Relation, n);
         Ok(left)
     }
 
-    /// Sums (`min` 0) or products (`min` 1), from the left.
-    fn calc(&mut self, min: u8) -> Parsed {
+    /// Parses left-associative arithmetic with a precedence of at least `min`: 0 for sums and 1 for
+    /// products.
+    fn calc(&mut self, min: u8) -> ParseResult {
         self.enter(Rule::Calc)?;
         let mut left = self.unary()?;
         let mut n = 1;
@@ -167,42 +170,42 @@ impl<'t> Parser<'t> {
                 "*" | "/" | "%" => 1,
                 _ => break,
             };
-            if op.kind != lex::Kind::Sign || level < min {
+            if op.kind != lex::TokenKind::Symbol || level < min {
                 break;
             }
             self.enter(Rule::Calc)?;
             n += 1;
-            self.take();
+            self.bump();
             let right = if level == 0 { self.calc(1)? } else { self.calc(2)? };
-            left = self.call(op.at, &format!("_{}_", op.text), &[left, right])?;
+            left = self.call(op.offset, &format!("_{}_", op.text), &[left, right])?;
         }
         self.leave(Rule::Calc, n);
         Ok(left)
     }
 
-    fn unary(&mut self) -> Parsed {
+    fn unary(&mut self) -> ParseResult {
         let op = self.peek();
         if !op.is("!") && !op.is("-") {
             return self.member(false);
         }
-        let follows = self.tokens.get(self.next + 1).map(|t| t.kind);
-        if op.is("-") && matches!(follows, Some(lex::Kind::Int | lex::Kind::Float)) {
-            self.take();
+        let lookahead = self.tokens.get(self.next + 1).map(|t| t.kind);
+        if op.is("-") && matches!(lookahead, Some(lex::TokenKind::Int | lex::TokenKind::Float)) {
+            self.bump();
             return self.member(true);
         }
         let mut odd = false;
-        while self.takes(op.text) {
+        while self.eat(op.text) {
             odd = !odd;
         }
         let operand = self.member(false)?;
         if !odd {
             return Ok(operand);
         }
-        self.call(op.at, if op.text == "!" { "!_" } else { "-_" }, &[operand])
+        self.call(op.offset, if op.text == "!" { "!_" } else { "-_" }, &[operand])
     }
 
-    /// A primary and what is selected, indexed and called of it.
-    fn member(&mut self, negative: bool) -> Parsed {
+    /// Parses a primary expression followed by selections, indexes and member calls.
+    fn member(&mut self, negative: bool) -> ParseResult {
         self.enter(Rule::Member)?;
         let mut operand = self.primary(negative)?;
         let mut n = 1;
@@ -213,74 +216,77 @@ impl<'t> Parser<'t> {
             }
             self.enter(Rule::Member)?;
             n += 1;
-            self.take();
-            operand =
-                if op.is(".") { self.select(op.at, operand)? } else { self.index(op.at, operand)? };
+            self.bump();
+            operand = if op.is(".") {
+                self.select(op.offset, operand)?
+            } else {
+                self.index(op.offset, operand)?
+            };
         }
         self.leave(Rule::Member, n);
         Ok(operand)
     }
 
-    fn select(&mut self, at: u32, operand: Id) -> Parsed {
-        let optional = self.takes("?");
+    fn select(&mut self, offset: u32, operand: Id) -> ParseResult {
+        let optional = self.eat("?");
         let name = self.peek();
         let text = match name.kind {
-            lex::Kind::Ident => name.text,
-            lex::Kind::EscapedIdent => &name.text[1..name.text.len() - 1],
-            lex::Kind::True | lex::Kind::False | lex::Kind::Null if !optional => {
+            lex::TokenKind::Ident => name.text,
+            lex::TokenKind::EscapedIdent => &name.text[1..name.text.len() - 1],
+            lex::TokenKind::True | lex::TokenKind::False | lex::TokenKind::Null if !optional => {
                 return self.unexpected("mismatched", "IDENTIFIER");
             }
             _ if optional => {
                 return self.unexpected("mismatched", "{IDENTIFIER, ESC_IDENTIFIER}");
             }
             _ => {
-                let shown = if name.kind == lex::Kind::End { "" } else { name.text };
-                let message = format!("no viable alternative at input '.{shown}'");
-                self.issues.push(Some(name.at), format!("Syntax error: {message}"));
+                let found = if name.kind == lex::TokenKind::Eof { "" } else { name.text };
+                let message = format!("no viable alternative at input '.{found}'");
+                self.issues.push(Some(name.offset), format!("Syntax error: {message}"));
                 while !follows_operand(self.peek()) {
-                    self.take();
+                    self.bump();
                 }
                 return Ok(operand);
             }
         };
-        self.take();
+        self.bump();
         if optional {
-            let field = self.node(name.at, Kind::Literal(Literal::String(text.into())))?;
-            return self.call(at, "_?._", &[operand, field]);
+            let field = self.node(name.offset, ExprKind::Literal(Literal::String(text.into())))?;
+            return self.call(offset, "_?._", &[operand, field]);
         }
-        if name.kind == lex::Kind::Ident && self.peek().is("(") {
-            let open = self.take().at;
+        if name.kind == lex::TokenKind::Ident && self.peek().is("(") {
+            let open = self.bump().offset;
             let args = self.args()?;
-            if let Some(expanded) = macros::member(self, open, text, operand, &args)? {
+            if let Some(expanded) = macros::expand_member(self, open, text, operand, &args)? {
                 return Ok(expanded);
             }
             let function = text.into();
             return self
-                .node(open, Kind::Call { function, target: Some(operand), args: args.into() });
+                .node(open, ExprKind::Call { function, target: Some(operand), args: args.into() });
         }
-        self.node(at, Kind::Select { operand, field: text.into(), test_only: false })
+        self.node(offset, ExprKind::Select { operand, field: text.into(), test_only: false })
     }
 
-    fn index(&mut self, at: u32, operand: Id) -> Parsed {
-        let optional = self.takes("?");
-        if !optional && !starts(self.peek()) {
-            let expected = STARTS.replacen("'true'", "'?', 'true'", 1);
+    fn index(&mut self, offset: u32, operand: Id) -> ParseResult {
+        let optional = self.eat("?");
+        if !optional && !starts_expr(self.peek()) {
+            let expected = EXPR_START_TOKENS.replacen("'true'", "'?', 'true'", 1);
             return self.unexpected("mismatched", &format!("{{{expected}}}"));
         }
         let index = self.expr()?;
         self.expect("]", "']'")?;
-        self.call(at, if optional { "_[?_]" } else { "_[_]" }, &[operand, index])
+        self.call(offset, if optional { "_[?_]" } else { "_[_]" }, &[operand, index])
     }
 
-    /// Arguments up to the closing bracket.
-    pub(super) fn args(&mut self) -> Parsed<Vec<Id>> {
+    /// Parses call arguments, including the closing parenthesis.
+    pub(super) fn args(&mut self) -> ParseResult<Vec<Id>> {
         let mut args = Vec::new();
-        if self.takes(")") {
+        if self.eat(")") {
             return Ok(args);
         }
         loop {
             args.push(self.expr()?);
-            if !self.takes(",") {
+            if !self.eat(",") {
                 break;
             }
         }
@@ -289,20 +295,20 @@ impl<'t> Parser<'t> {
     }
 }
 
-/// Whether an expression may start with this token.
-fn starts(token: Token<'_>) -> bool {
+/// Returns whether an expression can start with this token.
+fn starts_expr(token: Token<'_>) -> bool {
     match token.kind {
-        lex::Kind::Sign => matches!(token.text, "[" | "{" | "(" | "." | "-" | "!"),
-        lex::Kind::End | lex::Kind::EscapedIdent => false,
+        lex::TokenKind::Symbol => matches!(token.text, "[" | "{" | "(" | "." | "-" | "!"),
+        lex::TokenKind::Eof | lex::TokenKind::EscapedIdent => false,
         _ => true,
     }
 }
 
-/// Whether a token may stand after an operand.
+/// Returns whether this token can follow an operand.
 fn follows_operand(token: Token<'_>) -> bool {
     match token.kind {
-        lex::Kind::End => true,
-        lex::Kind::Sign => !matches!(token.text, "{" | "(" | "!"),
+        lex::TokenKind::Eof => true,
+        lex::TokenKind::Symbol => !matches!(token.text, "{" | "(" | "!"),
         _ => false,
     }
 }

@@ -1,15 +1,15 @@
 //! The state of the parser, which both the grammar rules and the macros use to add nodes.
 
-use super::ast::{Ast, Id, Kind, Literal};
+use super::ast::{Ast, ExprKind, Id, Literal};
 use super::lex::{self, Token};
 use super::{MAX_DEPTH, MAX_NODES};
 use crate::issue::Issues;
 
-/// Parsing cannot go on; the reason is among the issues.
-pub(super) struct Stop;
-pub(super) type Parsed<T = Id> = Result<T, Stop>;
+/// Aborts parsing. The cause has been recorded as an issue.
+pub(super) struct Abort;
+pub(super) type ParseResult<T = Id> = Result<T, Abort>;
 
-/// The rules whose nesting is limited, each by itself.
+/// The grammar rules that each have their own recursion limit.
 #[derive(Clone, Copy)]
 pub(super) enum Rule {
     Expr,
@@ -29,49 +29,49 @@ pub(super) struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     pub(super) fn peek(&self) -> Token<'t> {
-        // The end is never consumed.
+        // This is in bounds, because `Eof` is never consumed.
         self.tokens[self.next]
     }
 
-    pub(super) fn take(&mut self) -> Token<'t> {
+    pub(super) fn bump(&mut self) -> Token<'t> {
         let token = self.peek();
-        if token.kind != lex::Kind::End {
+        if token.kind != lex::TokenKind::Eof {
             self.next += 1;
         }
         token
     }
 
-    pub(super) fn takes(&mut self, sign: &str) -> bool {
-        let found = self.peek().is(sign);
+    pub(super) fn eat(&mut self, symbol: &str) -> bool {
+        let found = self.peek().is(symbol);
         self.next += usize::from(found);
         found
     }
 
-    /// Tells an error that does not end the parsing: the node stands for what was meant.
-    pub(super) fn error(&mut self, at: u32, message: impl Into<String>) -> Parsed {
-        self.issues.push(Some(at), message);
-        self.node(at, Kind::Literal(Literal::Null))
+    /// Reports a recoverable error and returns a placeholder node.
+    pub(super) fn error(&mut self, offset: u32, message: impl Into<String>) -> ParseResult {
+        self.issues.push(Some(offset), message);
+        self.node(offset, ExprKind::Literal(Literal::Null))
     }
 
-    pub(super) fn node(&mut self, at: u32, kind: Kind) -> Parsed {
+    pub(super) fn node(&mut self, offset: u32, kind: ExprKind) -> ParseResult {
         if self.ast.len() >= MAX_NODES {
             self.issues.push(None, format!("expression node limit exceeded: {MAX_NODES}"));
-            return Err(Stop);
+            return Err(Abort);
         }
-        Ok(self.ast.push(at, kind))
+        Ok(self.ast.push(offset, kind))
     }
 
-    pub(super) fn call(&mut self, at: u32, function: &str, args: &[Id]) -> Parsed {
+    pub(super) fn call(&mut self, offset: u32, function: &str, args: &[Id]) -> ParseResult {
         let function = function.into();
-        self.node(at, Kind::Call { function, target: None, args: args.into() })
+        self.node(offset, ExprKind::Call { function, target: None, args: args.into() })
     }
 
-    pub(super) fn enter(&mut self, rule: Rule) -> Parsed<()> {
+    pub(super) fn enter(&mut self, rule: Rule) -> ParseResult<()> {
         self.depth[rule as usize] += 1;
         if self.depth[rule as usize] > MAX_DEPTH {
             let message = format!("expression recursion limit exceeded: {MAX_DEPTH}");
             self.issues.push(None, message);
-            return Err(Stop);
+            return Err(Abort);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Equality and order (`common/types/*.go`; of stored values `valuesunstructured.go`).
+//! Equality and ordering (`common/types/*.go`, and `valuesunstructured.go` for input JSON).
 
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
@@ -29,8 +29,8 @@ impl Ord for Timestamp {
     }
 }
 
-/// Whether two values are equal; numbers of all types are compared by value. A stored list or map
-/// beside what is none is an error, as in Kubernetes.
+/// Returns whether two values are equal. Numbers are compared by value, regardless of their type.
+/// As in Kubernetes, comparing a schema-typed list or map with a different type is an error.
 pub fn equal<'a>(a: &Val<'a>, b: &Val<'a>) -> Result<bool, EvalError> {
     let same = match (a, b) {
         (Val::Null, Val::Null) => true,
@@ -74,14 +74,14 @@ fn is_same_json(a: &Value, b: &Val<'_>) -> bool {
     }
 }
 
-/// `None`: not both numbers, or NaN.
+/// Returns `None` if either value is NaN or is not numeric.
 pub fn compare_numbers(a: &Val<'_>, b: &Val<'_>) -> Option<Ordering> {
     match (a, b) {
         (Val::Int(a), Val::Int(b)) => Some(a.cmp(b)),
         (Val::Uint(a), Val::Uint(b)) => Some(a.cmp(b)),
         (Val::Int(a), Val::Uint(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
         (Val::Uint(a), Val::Int(b)) => Some(i128::from(*a).cmp(&i128::from(*b))),
-        // Integers are compared with doubles as doubles, whose range they keep within.
+        // Mixed comparisons convert the integer to a double, which cannot overflow.
         (Val::Double(a), Val::Double(b)) => a.partial_cmp(b),
         (Val::Double(a), Val::Int(b)) => a.partial_cmp(&(*b as f64)),
         (Val::Double(a), Val::Uint(b)) => a.partial_cmp(&(*b as f64)),
@@ -91,7 +91,7 @@ pub fn compare_numbers(a: &Val<'_>, b: &Val<'_>) -> Option<Ordering> {
     }
 }
 
-/// The order of two values of one type, or two numbers.
+/// Orders two values of the same type, or any two numbers.
 pub fn compare(a: &Val<'_>, b: &Val<'_>) -> Result<Ordering, EvalError> {
     let order = match (a, b) {
         (Val::Bool(a), Val::Bool(b)) => a.cmp(b),
@@ -119,9 +119,9 @@ fn equal_lists<'a>(a: &List<'a>, b: &List<'a>) -> Result<bool, EvalError> {
         List::Stored { kind, .. } | List::Joined { kind, .. } if a.is_typed() => *kind,
         _ => {
             for at in 0..a.len() {
-                // An item that does not compare is passed over by cel-go's lists.
-                let (mine, other) = (a.get(at), b.get(at));
-                if mine.and_then(|mine| equal(&mine, &other?)) == Ok(false) {
+                // cel-go's lists ignore items that cannot be compared.
+                let (left, other) = (a.get(at), b.get(at));
+                if left.and_then(|left| equal(&left, &other?)) == Ok(false) {
                     return Ok(false);
                 }
             }
@@ -146,8 +146,8 @@ fn equal_lists<'a>(a: &List<'a>, b: &List<'a>) -> Result<bool, EvalError> {
             }
             for item in b.iter() {
                 let item = item?;
-                let Some(mine) = by_key.get(&map_key(&item, names)?) else { return Ok(false) };
-                if !equal(mine, &item)? {
+                let Some(left) = by_key.get(&map_key(&item, names)?) else { return Ok(false) };
+                if !equal(left, &item)? {
                     return Ok(false);
                 }
             }
@@ -163,7 +163,8 @@ fn equal_lists<'a>(a: &List<'a>, b: &List<'a>) -> Result<bool, EvalError> {
     Ok(true)
 }
 
-/// A scalar as a key of a set: what Go compares as interface values, type and value.
+/// Encodes a scalar as a set key. The key includes the type, to match how Go compares interface
+/// values.
 pub(super) fn scalar_key(val: &Val<'_>) -> Result<String, EvalError> {
     Ok(match val {
         Val::String(s) => format!("s{}", &**s),
@@ -178,7 +179,8 @@ pub(super) fn scalar_key(val: &Val<'_>) -> Result<String, EvalError> {
     })
 }
 
-/// The values of an item's keys; `None`: it cannot be an item of the list.
+/// Encodes the key fields of an item in a list of type `map`. Returns `None` if the value cannot be
+/// an item of such a list.
 pub(super) fn map_key<'a>(item: &Val<'a>, names: &[Box<str>]) -> Result<Option<String>, EvalError> {
     let Val::Map(map) = item else { return Ok(None) };
     let mut key = String::new();
@@ -192,7 +194,7 @@ pub(super) fn map_key<'a>(item: &Val<'a>, names: &[Box<str>]) -> Result<Option<S
                 key.push('\0');
                 continue;
             }
-            Map::Made(_) => map.find(&Val::String(Str::Shared((**name).into())))?,
+            Map::Owned(_) => map.find(&Val::String(Str::Shared((**name).into())))?,
         };
         match member {
             Some(Val::String(s)) => {
@@ -215,8 +217,9 @@ fn equal_maps<'a>(a: &Map<'a>, b: &Map<'a>) -> Result<bool, EvalError> {
     match a {
         Map::Object { members, decl } => {
             for (name, value) in *members {
-                let Some(field) = decl.stored(name) else {
-                    // Not of the schema: compared as JSON, if the other has it at all.
+                let Some(field) = decl.by_json_name(name) else {
+                    // A field outside the schema is compared as JSON, but only if both objects have
+                    // it.
                     let Map::Object { members: others, .. } = b else {
                         return Err(EvalError::no_such_overload());
                     };
@@ -226,9 +229,9 @@ fn equal_maps<'a>(a: &Map<'a>, b: &Map<'a>) -> Result<bool, EvalError> {
                     continue;
                 };
                 let escaped = field.escaped.as_deref().unwrap_or(name);
-                let mine = if value.is_null() { None } else { Some(read(value, &field.decl)?) };
+                let left = if value.is_null() { None } else { Some(read(value, &field.decl)?) };
                 let other = match b {
-                    Map::Object { members, decl } => match decl.stored(name) {
+                    Map::Object { members, decl } => match decl.by_json_name(name) {
                         Some(field) => match members.get(name) {
                             None | Some(Value::Null) => None,
                             Some(value) => Some(read(value, &field.decl)?),
@@ -237,10 +240,10 @@ fn equal_maps<'a>(a: &Map<'a>, b: &Map<'a>) -> Result<bool, EvalError> {
                     },
                     _ => b.find(&Val::String(Str::Shared(escaped.into())))?,
                 };
-                match (mine, other) {
+                match (left, other) {
                     (None, None) => {}
-                    (Some(mine), Some(other)) => {
-                        if !equal(&mine, &other)? {
+                    (Some(left), Some(other)) => {
+                        if !equal(&left, &other)? {
                             return Ok(false);
                         }
                     }
@@ -258,13 +261,13 @@ fn equal_maps<'a>(a: &Map<'a>, b: &Map<'a>) -> Result<bool, EvalError> {
             }
             Ok(true)
         }
-        Map::Any(_) | Map::Made(_) => {
+        Map::Any(_) | Map::Owned(_) => {
             for key in a.keys() {
-                let Ok(Some(mine)) = a.find(&key) else { continue };
+                let Ok(Some(left)) = a.find(&key) else { continue };
                 match b.find(&key) {
                     Ok(None) => return Ok(false),
-                    // As in lists, what does not compare is passed over.
-                    Ok(Some(other)) if equal(&mine, &other) == Ok(false) => return Ok(false),
+                    // As in lists, values that cannot be compared are ignored.
+                    Ok(Some(other)) if equal(&left, &other) == Ok(false) => return Ok(false),
                     _ => {}
                 }
             }

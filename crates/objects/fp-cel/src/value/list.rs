@@ -1,27 +1,28 @@
-//! Lists, stored ones and those that an expression makes.
+//! List values, either borrowed from input JSON or built by an expression.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use super::equal::{equal, map_key, scalar_key};
 use super::{List, Val, read};
-use crate::decl::{Kind, ListKind};
+use crate::decl::{DeclKind, ListKind};
 use crate::error::EvalError;
 
 impl<'a> From<Vec<Val<'a>>> for List<'a> {
     fn from(items: Vec<Val<'a>>) -> Self {
-        Self::Made(Arc::new(items))
+        Self::Owned(Arc::new(items))
     }
 }
 
 impl<'a> List<'a> {
-    /// The item at an index within the list; an error when it is stored against its type.
+    /// Returns the item at `index`. Fails if it is out of bounds or does not match its declared
+    /// type.
     pub fn get(&self, index: usize) -> Result<Val<'a>, EvalError> {
         match self {
             Self::Stored { items, decl, .. } => {
                 items.get(index).map_or_else(|| Err(out_of_bounds(index)), |item| read(item, decl))
             }
-            Self::Made(items) | Self::Joined { items, .. } => {
+            Self::Owned(items) | Self::Joined { items, .. } => {
                 items.get(index).cloned().ok_or_else(|| out_of_bounds(index))
             }
         }
@@ -31,38 +32,39 @@ impl<'a> List<'a> {
         (0..self.len()).map(|i| self.get(i))
     }
 
-    /// It is stored with a declared type, or has grown from such a list: what does not compare with
-    /// it is an error.
+    /// Returns whether the list has a declared type or was derived from such a list. For these
+    /// lists, an invalid comparison is an error.
     pub fn is_typed(&self) -> bool {
         match self {
-            Self::Stored { decl, .. } => !matches!(decl.kind, Kind::Any),
-            Self::Made(_) => false,
+            Self::Stored { decl, .. } => !matches!(decl.kind, DeclKind::Any),
+            Self::Owned(_) => false,
             Self::Joined { .. } => true,
         }
     }
 
-    /// Whether an item is equal. Of a stored list the item is compared with what is asked for, and
-    /// an item that does not compare is an error unless another is equal; of others the other way
-    /// round, and without errors.
-    pub fn contains(&self, asked: &Val<'a>) -> Result<bool, EvalError> {
+    /// Returns whether the list contains `needle`.
+    ///
+    /// A typed list evaluates `item == needle`, and returns the first comparison error if no item
+    /// matches. Other lists evaluate `needle == item` and ignore errors.
+    pub fn contains(&self, needle: &Val<'a>) -> Result<bool, EvalError> {
         if !self.is_typed() {
-            return Ok(self.iter().any(|item| item.and_then(|i| equal(asked, &i)) == Ok(true)));
+            return Ok(self.iter().any(|item| item.and_then(|i| equal(needle, &i)) == Ok(true)));
         }
-        let mut failed = None;
+        let mut first_error = None;
         for item in self.iter() {
-            match item.and_then(|item| equal(&item, asked)) {
+            match item.and_then(|item| equal(&item, needle)) {
                 Ok(true) => return Ok(true),
                 Ok(false) => {}
                 Err(error) => {
-                    failed.get_or_insert(error);
+                    first_error.get_or_insert(error);
                 }
             }
         }
-        failed.map_or(Ok(false), Err)
+        first_error.map_or(Ok(false), Err)
     }
 
-    /// This list and another after it. To a set, what it has is not added again; in a list of type
-    /// map, items take the place of those with the same keys.
+    /// Concatenates two lists. A `set` skips items that it already contains, and a list of type
+    /// `map` replaces items with the same keys.
     pub fn concat(&self, other: &Self) -> Result<Self, EvalError> {
         let kind = match self {
             Self::Stored { kind, .. } | Self::Joined { kind, .. } if self.is_typed() => Some(*kind),
@@ -89,13 +91,13 @@ impl<'a> List<'a> {
                 }
             }
             ListKind::Map(names) => {
-                let mut at = HashMap::new();
+                let mut index_by_key = HashMap::new();
                 for (i, item) in items.iter().enumerate() {
-                    at.insert(map_key(item, names)?, i);
+                    index_by_key.insert(map_key(item, names)?, i);
                 }
                 for item in other.iter() {
                     let item = item?;
-                    match at.get(&map_key(&item, names)?) {
+                    match index_by_key.get(&map_key(&item, names)?) {
                         Some(i) => items[*i] = item,
                         None => items.push(item),
                     }
@@ -105,7 +107,7 @@ impl<'a> List<'a> {
         Ok(Self::Joined { items: Arc::new(items), kind })
     }
 
-    /// All items, read.
+    /// Converts all items to values.
     pub fn to_vec(&self) -> Result<Vec<Val<'a>>, EvalError> {
         self.iter().collect()
     }

@@ -1,4 +1,4 @@
-//! Values as Go prints them.
+//! Formats values the way Go does.
 
 use fp_go::display_float;
 
@@ -6,8 +6,8 @@ pub use super::time::{format_duration, format_timestamp};
 use super::{Map, Val};
 
 impl Val<'_> {
-    /// As `%v` prints it, of scalars; of others the kind.
-    pub fn show(&self) -> String {
+    /// Formats a scalar like Go's `%v`. Other values are represented by their type name.
+    pub fn to_go_string(&self) -> String {
         match self {
             Self::Null => "null".into(),
             Self::Bool(b) => b.to_string(),
@@ -17,13 +17,14 @@ impl Val<'_> {
             Self::String(s) => s.to_string(),
             Self::Duration(nanos) => format_duration(*nanos),
             Self::Timestamp(at) => format_timestamp(*at),
-            Self::Map(Map::Made(_)) | Self::List(_) => format!("<{}>", self.ty().name()),
+            Self::Map(Map::Owned(_)) | Self::List(_) => format!("<{}>", self.ty().name()),
             _ => self.ty().name().to_owned(),
         }
     }
 }
 
-/// `%g`: the shortest digits that read back, with an exponent where it is below -4 or above 5.
+/// Formats a double like Go's `%g`: the shortest digits that round-trip, in scientific notation if
+/// the exponent is below -4 or above 5.
 pub fn format_double(d: f64) -> String {
     if d.is_nan() {
         return "NaN".into();

@@ -1,4 +1,4 @@
-//! Durations and timestamps from text and to text, as Go's package `time` has them.
+//! Parses and formats durations and timestamps like Go's `time` package.
 
 use fp_go::duration;
 use fp_go::time::Layout;
@@ -16,7 +16,8 @@ fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len()))
 }
 
-/// `strfmt.ParseDuration`: also `3 days`, `1 hour and 2 minutes`; sums wrap as Go's do.
+/// Parses a duration like `strfmt.ParseDuration`, which also accepts `3 days` or `1 hour and 2
+/// minutes`. Overflow wraps around, as in Go.
 pub fn parse_loose_duration(text: &str) -> Option<i64> {
     const UNITS: [(&[&str], i64); 8] = [
         (&["ns", "nano"], 1),
@@ -56,14 +57,15 @@ pub fn parse_loose_duration(text: &str) -> Option<i64> {
     found.then_some(total)
 }
 
-/// `time.Parse` of RFC 3339, between the years 1 and 9999 as far as the moment is concerned
-/// (`None`: malformed; `Some(None)`: out of range).
+/// Parses an RFC 3339 timestamp like `time.Parse`. Returns `None` if it is malformed, and
+/// `Some(None)` if it is outside the years 1 to 9999 in UTC.
 pub fn parse_timestamp(text: &str) -> Option<Option<Timestamp>> {
     let at = parse_layout(text, Layout::Seconds)?;
     Some((MIN_SECS..=MAX_SECS).contains(&at.secs).then_some(at))
 }
 
-/// `strfmt.ParseDateTime`: RFC 3339, or without a zone; nothing is the epoch.
+/// Parses a timestamp like `strfmt.ParseDateTime`: RFC 3339 with an optional zone. An empty string
+/// is the Unix epoch.
 pub fn parse_date_time(text: &str) -> Option<Timestamp> {
     if text.is_empty() {
         return Some(Timestamp { secs: 0, nanos: 0, offset_secs: 0 });
@@ -81,21 +83,22 @@ fn parse_layout(text: &str, layout: Layout) -> Option<Timestamp> {
     Some(Timestamp { secs: at.unix_timestamp(), nanos: at.nanosecond(), offset_secs })
 }
 
-/// The fields of a moment at an offset from UTC, out of the range of years only by that offset.
+/// Returns the calendar date and time at the given UTC offset, without fractional seconds. The
+/// offset can move the date to just before year 1.
 pub fn civil(at: Timestamp, offset_secs: i32) -> OffsetDateTime {
     let secs = (at.secs + i64::from(offset_secs)).clamp(MIN_SECS - 86_400, MAX_SECS);
     let moment = OffsetDateTime::from_unix_timestamp(secs);
     moment.unwrap_or(OffsetDateTime::UNIX_EPOCH)
 }
 
-/// `1.5s`.
+/// Formats a duration in seconds, such as `1.5s`.
 pub fn format_duration(nanos: i64) -> String {
     let secs =
         (nanos / NANOS_PER_SEC) as f64 + (nanos % NANOS_PER_SEC) as f64 / NANOS_PER_SEC as f64;
     format!("{secs}s")
 }
 
-/// RFC 3339 with as many digits of the second as there are.
+/// Formats a timestamp as RFC 3339, without trailing zeros in the fractional seconds.
 pub fn format_timestamp(at: Timestamp) -> String {
     let local = civil(at, at.offset_secs);
     let mut text = format!(

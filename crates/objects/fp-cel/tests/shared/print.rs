@@ -1,14 +1,14 @@
-//! Values as `tests/tools/celoracle` prints them.
+//! Formats values the way `tests/tools/celoracle` does.
 
 use fp_cel::Val;
 use fp_cel::value::{format_double, format_duration, format_timestamp};
 use fp_go::quote;
 
-/// What a value of a library shows of itself.
-pub type Opaque = fn(&Val<'_>) -> Option<String>;
+/// A function that formats values of library types.
+pub type PrintOpaque = fn(&Val<'_>) -> Option<String>;
 
-/// A value as an expression would write it, with the entries of maps in the order of their text.
-pub fn print(val: &Val<'_>, opaque: Opaque) -> String {
+/// Formats a value as a CEL expression. Map entries are sorted by their text.
+pub fn print(val: &Val<'_>, opaque: PrintOpaque) -> String {
     match val {
         Val::Null => "null".into(),
         Val::Bool(b) => b.to_string(),

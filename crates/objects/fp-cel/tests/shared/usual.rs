@@ -1,10 +1,10 @@
-//! The variables of generated expressions: who asks for them and who answers them knows the same.
+//! The variables that generated expressions use. The generator and the oracle test share them.
 
 use fp_object::Value;
 use serde_json::json;
 
-/// Their types and their values.
-pub fn usual() -> (Value, Value) {
+/// Returns the types and values of the variables.
+pub fn standard_variables() -> (Value, Value) {
     let types = json!({
         "b": "bool", "i": "int", "j": "int", "d": "double", "s": "string", "t": "string",
         "l": "list(int)", "n": "list(string)", "m": "map(string, int)", "x": "dyn",

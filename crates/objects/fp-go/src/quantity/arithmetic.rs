@@ -1,49 +1,51 @@
-//! What Go's `Quantity` computes. Go keeps an amount as an `int64` with a scale where it can, else
-//! as a decimal, and tells which: only the first form converts to an integer.
+//! Quantity arithmetic that matches Go.
+//!
+//! Go stores an amount as a scaled `int64` if possible and as a decimal otherwise. The difference
+//! is observable, because only the former converts to an integer.
 
 use super::decimal::{Decimal, Error};
-use super::{Form, Notation, Quantity};
+use super::{Notation, Quantity, Repr};
 
 impl Quantity {
-    /// A whole number, in the notation that Kubernetes' expressions give it.
+    /// Creates a quantity from an integer, using the same notation as Kubernetes' CEL library.
     pub fn from_i64(value: i64) -> Self {
-        Self::of_int(value, 0, Notation::Exponent)
+        Self::from_scaled_int(value, 0, Notation::Exponent)
     }
 
-    fn of_int(value: i64, scale: i32, notation: Notation) -> Self {
+    fn from_scaled_int(value: i64, scale: i32, notation: Notation) -> Self {
         let amount = Decimal::new(value < 0, &value.unsigned_abs().to_string(), scale);
-        Self { amount, notation, text: None, form: Form::Int { value, scale } }
+        Self { amount, notation, text: None, repr: Repr::Int { value, scale } }
     }
 
-    /// The whole number, where Go holds it as one.
+    /// Returns the value as an integer if Go's representation allows the conversion.
     pub fn as_i64(&self) -> Option<i64> {
-        match self.form {
-            Form::Int { value, scale } => scale_up(value, u32::try_from(scale).ok()?),
-            Form::Dec { .. } => None,
+        match self.repr {
+            Repr::Int { value, scale } => scale_up(value, u32::try_from(scale).ok()?),
+            Repr::Dec { .. } => None,
         }
     }
 
-    /// Rounded twice, as Go does it.
+    /// Converts to a float, rounding twice as Go does.
     pub fn approximate_f64(&self) -> f64 {
-        let (base, exponent) = match self.form {
-            Form::Int { value, scale } => (value as f64, scale),
-            Form::Dec { scale } => (self.amount.to_f64(scale), scale.saturating_neg()),
+        let (base, exponent) = match self.repr {
+            Repr::Int { value, scale } => (value as f64, scale),
+            Repr::Dec { scale } => (self.amount.to_f64(scale), scale.saturating_neg()),
         };
         if exponent == 0 { base } else { base * pow10(exponent) }
     }
 
-    /// The sum, in this one's notation unless this is zero.
+    /// Returns the sum. It uses the notation of `self`, or of `other` if `self` is zero.
     pub fn plus(&self, other: &Self) -> Result<Self, Error> {
         let notation = if self.signum() == 0 { other.notation } else { self.notation };
-        if let (Form::Int { value: a, scale: at }, Form::Int { value: b, scale: bt }) =
-            (self.form, other.form)
-            && let Some((value, scale)) = add_ints((a, at), (b, bt))
+        if let (Repr::Int { value: a, scale: a_scale }, Repr::Int { value: b, scale: b_scale }) =
+            (self.repr, other.repr)
+            && let Some((value, scale)) = add_ints((a, a_scale), (b, b_scale))
         {
-            return Ok(Self::of_int(value, scale, notation));
+            return Ok(Self::from_scaled_int(value, scale, notation));
         }
         let amount = self.amount.plus(&other.amount)?;
-        let form = Form::Dec { scale: self.form.decimals().max(other.form.decimals()) };
-        Ok(Self { amount, notation, text: None, form })
+        let repr = Repr::Dec { scale: self.repr.decimals().max(other.repr.decimals()) };
+        Ok(Self { amount, notation, text: None, repr })
     }
 
     pub fn minus(&self, other: &Self) -> Result<Self, Error> {
@@ -51,10 +53,10 @@ impl Quantity {
         if !negative.amount.digits.is_empty() {
             negative.amount.is_negative = !negative.amount.is_negative;
         }
-        negative.form = match other.form {
-            Form::Int { value, scale } => match value.checked_neg() {
-                Some(value) => Form::Int { value, scale },
-                None => Form::Dec { scale: other.form.decimals() },
+        negative.repr = match other.repr {
+            Repr::Int { value, scale } => match value.checked_neg() {
+                Some(value) => Repr::Int { value, scale },
+                None => Repr::Dec { scale: other.repr.decimals() },
             },
             dec => dec,
         };
@@ -62,7 +64,7 @@ impl Quantity {
     }
 }
 
-/// The sum at the smaller scale; `None`: it does not fit.
+/// Adds two scaled integers at the smaller scale. Returns `None` on overflow.
 fn add_ints((a, a_scale): (i64, i32), (b, b_scale): (i64, i32)) -> Option<(i64, i32)> {
     if b == 0 {
         return Some((a, a_scale));
@@ -83,7 +85,7 @@ fn scale_up(value: i64, by: u32) -> Option<i64> {
     value.checked_mul(10_i64.checked_pow(by)?)
 }
 
-/// Go's `math.Pow10`, which multiplies two rounded powers.
+/// Equivalent to Go's `math.Pow10`, which multiplies two rounded powers.
 fn pow10(n: i32) -> f64 {
     let power = |n: u32| format!("1e{n}").parse::<f64>().expect("a power of ten is a number");
     let size = n.unsigned_abs();
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_as_go() {
+    fn adds_and_subtracts_like_go() {
         for (a, b, sum, difference) in [
             ("1", "2", "3", "-1"),
             ("50k", "20", "50020", "49980"),
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_and_floats_as_go() {
+    fn converts_to_numbers_like_go() {
         for (text, int, float) in [
             ("0", Some(0), 0.0),
             ("50", Some(50), 50.0),

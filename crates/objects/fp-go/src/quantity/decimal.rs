@@ -1,14 +1,14 @@
-//! Exact decimal numbers of any size.
+//! Arbitrary-precision decimal numbers.
 
 use std::cmp::Ordering;
 
-/// No part smaller than a nano is kept: it is rounded away from zero.
+/// The smallest supported exponent (nano). Any further precision is rounded away from zero.
 pub(super) const MIN_EXPONENT: i32 = -9;
 
-/// How many digits a sum may have, so that `1e999999999 + 1` is refused.
+/// The maximum number of digits in a sum. This rejects inputs such as `1e999999999 + 1`.
 const MAX_SUM_DIGITS: usize = 10_000;
 
-/// `digits * 10^exponent`. The digits have no zeros at either end; none at all is zero.
+/// `digits * 10^exponent`. `digits` has no leading or trailing zeros, and is empty for zero.
 #[derive(Clone, Debug)]
 pub(super) struct Decimal {
     pub is_negative: bool,
@@ -52,14 +52,14 @@ impl Decimal {
         self.normalize();
     }
 
-    /// Rounds what is smaller than a nano away from zero.
+    /// Rounds away from zero to nine decimal places.
     pub fn round_up(&mut self) {
         if self.digits.is_empty() || self.exponent >= MIN_EXPONENT {
             return;
         }
-        // The digits end in no zero, so there is something to round.
-        let n_cut = MIN_EXPONENT.abs_diff(self.exponent) as usize;
-        self.digits.truncate(self.digits.len().saturating_sub(n_cut));
+        // There are no trailing zeros, so the truncated part is always non-zero.
+        let n_truncated = MIN_EXPONENT.abs_diff(self.exponent) as usize;
+        self.digits.truncate(self.digits.len().saturating_sub(n_truncated));
         self.exponent = MIN_EXPONENT;
         let mut at = self.digits.len();
         loop {
@@ -77,25 +77,27 @@ impl Decimal {
         self.normalize();
     }
 
-    /// A binary amount is at most the greatest int64; whether it was more.
-    pub fn cap(&mut self) -> bool {
+    /// Clamps the magnitude to `i64::MAX`, the limit for binary amounts. Returns whether the value
+    /// changed.
+    pub fn clamp_to_i64(&mut self) -> bool {
         let max = Self::new(self.is_negative, "9223372036854775807", 0);
-        let is_over = self.cmp_size(&max) == Ordering::Greater;
+        let is_over = self.cmp_magnitude(&max) == Ordering::Greater;
         if is_over {
             *self = max;
         }
         is_over
     }
 
-    /// The digits of its size, the highest first, where it is a whole number.
-    pub fn whole(&self) -> Option<Vec<u8>> {
+    /// Returns the digits of the absolute value, most significant first. Returns `None` if it is
+    /// not an integer or is too long.
+    pub fn integer_digits(&self) -> Option<Vec<u8>> {
         let n_zeros = usize::try_from(self.exponent).ok().filter(|n| *n <= MAX_SUM_DIGITS)?;
         let zeros = std::iter::repeat_n(0, n_zeros);
         Some(self.digits.iter().copied().chain(zeros).collect())
     }
 
-    /// Compares without the signs.
-    pub fn cmp_size(&self, other: &Self) -> Ordering {
+    /// Compares absolute values.
+    pub fn cmp_magnitude(&self, other: &Self) -> Ordering {
         match (self.digits.is_empty(), other.digits.is_empty()) {
             (false, false) => {}
             (a, b) => return b.cmp(&a),
@@ -104,25 +106,25 @@ impl Decimal {
         magnitude(self).cmp(&magnitude(other)).then_with(|| self.digits.cmp(&other.digits))
     }
 
-    /// Exactly; refused when the sum would have too many digits.
+    /// Returns the exact sum, or an error if it would have too many digits.
     pub fn plus(&self, other: &Self) -> Result<Self, Error> {
         if self.digits.is_empty() || other.digits.is_empty() {
             return Ok(if self.digits.is_empty() { other.clone() } else { self.clone() });
         }
         let exponent = self.exponent.min(other.exponent);
-        let (a, b) = (self.aligned(exponent)?, other.aligned(exponent)?);
+        let (a, b) = (self.aligned_digits(exponent)?, other.aligned_digits(exponent)?);
         if self.is_negative == other.is_negative {
-            return Ok(Self::from_low(self.is_negative, add(a, &b), exponent));
+            return Ok(Self::from_reversed_digits(self.is_negative, add(a, &b), exponent));
         }
-        let (is_negative, digits) = match self.cmp_size(other) {
+        let (is_negative, digits) = match self.cmp_magnitude(other) {
             Ordering::Less => (other.is_negative, subtract(b, &a)),
             _ => (self.is_negative, subtract(a, &b)),
         };
-        Ok(Self::from_low(is_negative, digits, exponent))
+        Ok(Self::from_reversed_digits(is_negative, digits, exponent))
     }
 
-    /// The digits at a smaller exponent, the lowest first.
-    fn aligned(&self, exponent: i32) -> Result<Vec<u8>, Error> {
+    /// Returns the digits rescaled to a smaller exponent, least significant first.
+    fn aligned_digits(&self, exponent: i32) -> Result<Vec<u8>, Error> {
         let n_zeros = self.exponent.abs_diff(exponent) as usize;
         if n_zeros.saturating_add(self.digits.len()) > MAX_SUM_DIGITS {
             return Err(Error::TooLong);
@@ -131,14 +133,14 @@ impl Decimal {
         Ok(zeros.chain(self.digits.iter().rev().copied()).collect())
     }
 
-    fn from_low(is_negative: bool, mut digits: Vec<u8>, exponent: i32) -> Self {
+    fn from_reversed_digits(is_negative: bool, mut digits: Vec<u8>, exponent: i32) -> Self {
         digits.reverse();
         let mut out = Self { is_negative, digits, exponent };
         out.normalize();
         out
     }
 
-    /// The nearest float to the value times `10^scale`.
+    /// Returns the float nearest to `self * 10^scale`.
     pub fn to_f64(&self, scale: i32) -> f64 {
         let mut text = String::with_capacity(self.digits.len() + 16);
         text.push_str(if self.is_negative { "-0" } else { "0" });
@@ -149,7 +151,7 @@ impl Decimal {
     }
 }
 
-/// Digits, the lowest first.
+/// Adds two numbers whose digits are stored least significant first.
 fn add(mut a: Vec<u8>, b: &[u8]) -> Vec<u8> {
     if a.len() < b.len() {
         a.resize(b.len(), 0);
@@ -165,18 +167,19 @@ fn add(mut a: Vec<u8>, b: &[u8]) -> Vec<u8> {
     a
 }
 
-/// Digits, the lowest first; `a` is not smaller than `b`.
+/// Subtracts `b` from `a`, which must not be smaller. Digits are stored least significant first.
 fn subtract(mut a: Vec<u8>, b: &[u8]) -> Vec<u8> {
     let mut borrow = 0;
     for (i, digit) in a.iter_mut().enumerate() {
-        let less = b.get(i).copied().unwrap_or(0) + borrow;
-        borrow = u8::from(*digit < less);
-        *digit = *digit + 10 * borrow - less;
+        let subtrahend = b.get(i).copied().unwrap_or(0) + borrow;
+        borrow = u8::from(*digit < subtrahend);
+        *digit = *digit + 10 * borrow - subtrahend;
     }
     a
 }
 
-/// Digits, the highest first; `None`: there is a remainder.
+/// Divides a number whose digits are stored most significant first. Returns `None` if there is a
+/// remainder.
 pub(super) fn divide_by_1024(digits: &[u8]) -> Option<Vec<u8>> {
     let mut remainder = 0_u32;
     let mut quotient = Vec::with_capacity(digits.len());
@@ -191,7 +194,7 @@ pub(super) fn divide_by_1024(digits: &[u8]) -> Option<Vec<u8>> {
     (remainder == 0).then_some(quotient)
 }
 
-/// Why text is no quantity, in Go's words.
+/// A quantity error. The messages match Go's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error(
@@ -202,7 +205,7 @@ pub enum Error {
     Suffix,
     #[error("unable to parse numeric part of quantity")]
     Numeric,
-    /// No word of Go's, which would compute with gigabytes of digits.
+    /// Go has no such error and would compute with gigabytes of digits instead.
     #[error("quantity has too many digits")]
     TooLong,
 }

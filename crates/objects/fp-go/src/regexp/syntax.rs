@@ -1,76 +1,81 @@
-//! Go's syntax of regular expressions in that of the `regex` crate, which is nearly the same.
+//! Translates Go's regular expression syntax into that of the `regex` crate.
 //!
-//! What differs is rewritten: `\d \w \s \b` are ASCII in Go, `[` `&&` `--` are plain inside a Go
-//! class, `{` is plain when it opens no repetition, `\Q..\E` quotes. Go knows neither look-around
-//! nor back-references, nor a repetition beyond [`MAX_REPEAT`], nested ones multiplied.
+//! The two are nearly identical, except that in Go:
+//!
+//! - `\d`, `\w`, `\s` and `\b` are ASCII-only.
+//! - `[`, `&&` and `--` are literals inside a class.
+//! - `{` is a literal unless it starts a repetition.
+//! - `\Q..\E` quotes literal text.
+//!
+//! Go rejects look-around, backreferences and repetition counts above [`MAX_REPEAT`].
 
 use crate::Budget;
 
-/// Why a pattern is refused whose budget is spent.
+/// The error message for a pattern that exhausts the budget.
 pub const TOO_LARGE: &str = "expression too large, or the patterns of this definition are too large \
                              together: use smaller repetitions and fewer Unicode classes";
 
-/// Go's limit of a repetition, and of the product of nested ones.
+/// Go's maximum repetition count. It also applies to the product of nested repetitions.
 const MAX_REPEAT: u32 = 1000;
-/// Looking up a Unicode property such as `\pL`.
-const STEPS_OF_PROPERTY: u64 = 2_000;
-/// How many ranges of characters a large Unicode property has.
-const RANGES_OF_PROPERTY: u64 = 700;
-/// Where case is ignored, each character of a class is looked up.
-const STEPS_OF_FOLDED_CHAR: u64 = 2;
-/// A class that may have nearly all characters.
-const FOLDED_MOST: u64 = char::MAX as u64 * STEPS_OF_FOLDED_CHAR;
+/// The cost of looking up a Unicode property such as `\pL`.
+const STEPS_PER_PROPERTY: u64 = 2_000;
+/// The approximate number of character ranges in a large Unicode property.
+const RANGES_PER_PROPERTY: u64 = 700;
+/// The cost of case-folding one character of a class.
+const STEPS_PER_FOLDED_CHAR: u64 = 2;
+/// The cost of case-folding a class that may contain almost every character.
+const STEPS_TO_FOLD_ALL: u64 = char::MAX as u64 * STEPS_PER_FOLDED_CHAR;
 
-/// What `[[:name:]]` may name.
+/// The valid names in `[[:name:]]`.
 const POSIX_CLASSES: [&str; 14] = [
     "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct",
     "space", "upper", "word", "xdigit",
 ];
 const TRAILING_BACKSLASH: &str = "trailing backslash at end of expression: ``";
 
-/// Rewrites a Go pattern; an error is in Go's words.
+/// Rewrites a Go pattern for the `regex` crate. Error messages match Go's.
 pub fn rewrite(pattern: &str, budget: &Budget) -> Result<String, String> {
     Rewriter::new(pattern, budget).run()
 }
 
 struct Rewriter<'a> {
-    whole: &'a str,
+    pattern: &'a str,
     rest: &'a str,
     out: String,
-    /// For each open group, the largest product of nested repetitions in it.
-    groups: Vec<u32>,
-    /// The same of the atom that was read last.
-    atom: u32,
-    /// Case is ignored from some place on.
-    folds: bool,
+    /// The largest product of nested repetition counts in each open group.
+    group_repeats: Vec<u32>,
+    /// The largest product of nested repetition counts in the most recent atom.
+    atom_repeats: u32,
+    /// Whether an `i` flag has appeared so far.
+    folds_case: bool,
     budget: &'a Budget,
-    /// What a repetition would follow.
-    last: Last,
-    /// Where the next `:]` is, or the end; `None` before anybody has looked for one.
+    last: LastToken,
+    /// The cached offset of the next `:]`, or the pattern length if there is none. `None` until the
+    /// first search.
     next_posix_end: Option<usize>,
 }
 
-/// The last token, as far as a repetition after it is concerned.
+/// The kind of the previous token, which determines whether a repetition may follow.
 #[derive(Clone, Copy)]
-enum Last {
+enum LastToken {
     /// The start of a pattern, a group or an alternative.
     Nothing,
     Atom,
-    /// A repetition, which begins at this offset: another one may not follow.
+    /// A repetition that starts at this offset. It cannot be followed by another repetition.
     Repetition(usize),
 }
 
 impl<'a> Rewriter<'a> {
     fn new(pattern: &'a str, budget: &'a Budget) -> Self {
         Self {
-            whole: pattern,
+            pattern,
             rest: pattern,
             out: String::new(),
-            groups: vec![1],
-            atom: 1,
-            folds: false,
+            group_repeats: vec![1],
+            atom_repeats: 1,
+            folds_case: false,
             budget,
-            last: Last::Nothing,
+            last: LastToken::Nothing,
             next_posix_end: None,
         }
     }
@@ -80,45 +85,45 @@ impl<'a> Rewriter<'a> {
             match c {
                 '\\' => self.escape()?,
                 '[' => self.class()?,
-                '(' => self.open()?,
-                ')' => self.close()?,
+                '(' => self.open_group()?,
+                ')' => self.close_group()?,
                 '*' | '+' | '?' => {
-                    let start = self.at();
+                    let start = self.offset();
                     self.take(1);
                     self.repeat(start, 1)?;
                 }
                 '|' => {
                     self.take(1);
-                    self.last = Last::Nothing;
+                    self.last = LastToken::Nothing;
                     self.out.push('|');
                 }
                 '{' => self.braces()?,
                 _ => {
                     self.take(c.len_utf8());
-                    self.single();
+                    self.record_simple_atom();
                     self.out.push(c);
                 }
             }
         }
-        match self.groups[..] {
+        match self.group_repeats[..] {
             [_] => Ok(self.out),
-            _ => Err(format!("missing closing ): `{}`", self.whole)),
+            _ => Err(format!("missing closing ): `{}`", self.pattern)),
         }
     }
 
-    /// Notes an atom that holds no other.
-    fn single(&mut self) {
-        self.atom = 1;
-        self.last = Last::Atom;
+    /// Records that the last token was an atom without nested repetitions.
+    fn record_simple_atom(&mut self) {
+        self.atom_repeats = 1;
+        self.last = LastToken::Atom;
     }
 
-    /// The offset in the pattern.
-    fn at(&self) -> usize {
-        self.whole.len() - self.rest.len()
+    /// Returns the current offset in the pattern.
+    fn offset(&self) -> usize {
+        self.pattern.len() - self.rest.len()
     }
 
-    fn since(&self, start: usize) -> &'a str {
-        &self.whole[start..self.at()]
+    fn consumed_since(&self, start: usize) -> &'a str {
+        &self.pattern[start..self.offset()]
     }
 
     fn take(&mut self, n: usize) -> &'a str {
@@ -127,51 +132,51 @@ impl<'a> Rewriter<'a> {
         head
     }
 
-    fn open(&mut self) -> Result<(), String> {
+    fn open_group(&mut self) -> Result<(), String> {
         let after = &self.rest[1..];
         if let Some(flags) = after.strip_prefix('?') {
-            let named = named_head(after);
+            let named = named_group_prefix(after);
             if let Some(head) = named {
                 self.check_name(head)?;
             }
             let end = flags.find([':', ')']);
             let plain = end.is_some_and(|end| flags[..end].chars().all(|c| "imsU-".contains(c)));
             if named.is_none() && !plain {
-                // Up to the first flag that is none.
-                let known = flags.find(|c| !"imsU-".contains(c)).unwrap_or(flags.len());
-                let bad = flags[known..].chars().next().map_or(0, char::len_utf8);
-                let shown = &self.rest[..2 + known + bad];
-                return Err(format!("invalid or unsupported Perl syntax: `{shown}`"));
+                // Report the text up to and including the first invalid flag.
+                let valid_len = flags.find(|c| !"imsU-".contains(c)).unwrap_or(flags.len());
+                let bad = flags[valid_len..].chars().next().map_or(0, char::len_utf8);
+                let excerpt = &self.rest[..2 + valid_len + bad];
+                return Err(format!("invalid or unsupported Perl syntax: `{excerpt}`"));
             }
             if plain {
                 let end = end.expect("plain flags have an end");
                 let flags_only = flags.as_bytes()[end] == b')';
                 let head = self.take(end + 3);
                 self.out.push_str(if head == "(?)" { "" } else { head });
-                self.folds |= head.contains('i');
+                self.folds_case |= head.contains('i');
                 if !flags_only {
-                    self.groups.push(1);
+                    self.group_repeats.push(1);
                 }
-                self.last = Last::Nothing;
+                self.last = LastToken::Nothing;
                 return Ok(());
             }
         }
         self.take(1);
         self.out.push('(');
-        if let Some(head) = named_head(self.rest) {
+        if let Some(head) = named_group_prefix(self.rest) {
             let end = self.rest.find('>').map_or(self.rest.len(), |at| at + 1);
             let (opening, name) = self.take(end).split_at(head.len());
-            // Rust's names do not begin with a digit.
+            // The `regex` crate does not allow group names to start with a digit.
             self.out.push_str(opening);
             self.out.push('_');
             self.out.push_str(name);
         }
-        self.groups.push(1);
-        self.last = Last::Nothing;
+        self.group_repeats.push(1);
+        self.last = LastToken::Nothing;
         Ok(())
     }
 
-    /// A named group's name is of letters, digits and underscores.
+    /// Checks that a group name consists of letters, digits and underscores.
     fn check_name(&self, head: &str) -> Result<(), String> {
         let name = &self.rest[1 + head.len()..];
         let end = name.find('>');
@@ -180,60 +185,61 @@ impl<'a> Rewriter<'a> {
         if end.is_some_and(|end| is_word(&name[..end])) {
             return Ok(());
         }
-        let shown = end.map_or(self.rest, |end| &self.rest[..1 + head.len() + end + 1]);
-        Err(format!("invalid named capture: `{shown}`"))
+        let excerpt = end.map_or(self.rest, |end| &self.rest[..1 + head.len() + end + 1]);
+        Err(format!("invalid named capture: `{excerpt}`"))
     }
 
-    fn close(&mut self) -> Result<(), String> {
-        if self.groups.len() < 2 {
-            return Err(format!("unexpected ): `{}`", self.whole));
+    fn close_group(&mut self) -> Result<(), String> {
+        if self.group_repeats.len() < 2 {
+            return Err(format!("unexpected ): `{}`", self.pattern));
         }
         self.take(1);
         self.out.push(')');
-        self.atom = self.groups.pop().expect("counted just above");
-        self.note_repeats();
-        self.last = Last::Atom;
+        self.atom_repeats = self.group_repeats.pop().expect("length checked above");
+        self.propagate_repeats();
+        self.last = LastToken::Atom;
         Ok(())
     }
 
-    /// Tells the open group of the repetitions in the last atom.
-    fn note_repeats(&mut self) {
-        let group = self.groups.last_mut().expect("the outermost group stays");
-        *group = (*group).max(self.atom);
+    /// Propagates the last atom's repetition count to the enclosing group.
+    fn propagate_repeats(&mut self) {
+        let group = self.group_repeats.last_mut().expect("the outermost group is never popped");
+        *group = (*group).max(self.atom_repeats);
     }
 
-    /// Takes a repetition whose operator was taken from `start` on.
+    /// Validates and emits a repetition. Its operator starts at `start` and has already been
+    /// consumed.
     fn repeat(&mut self, start: usize, times: u32) -> Result<(), String> {
         let is_lazy = self.rest.starts_with('?');
-        let operator = self.since(start);
+        let operator = self.consumed_since(start);
         if is_lazy {
             self.take(1);
         }
         match self.last {
-            Last::Repetition(first) => {
-                let both = self.since(first);
+            LastToken::Repetition(first) => {
+                let both = self.consumed_since(first);
                 return Err(format!("invalid nested repetition operator: `{both}`"));
             }
-            Last::Nothing => {
-                let whole = self.since(start);
+            LastToken::Nothing => {
+                let whole = self.consumed_since(start);
                 return Err(format!("missing argument to repetition operator: `{whole}`"));
             }
-            Last::Atom => {}
+            LastToken::Atom => {}
         }
-        self.atom = self.atom.saturating_mul(times.max(1));
-        if self.atom > MAX_REPEAT {
-            return Err(format!("invalid repeat count: `{}`", self.since(start)));
+        self.atom_repeats = self.atom_repeats.saturating_mul(times.max(1));
+        if self.atom_repeats > MAX_REPEAT {
+            return Err(format!("invalid repeat count: `{}`", self.consumed_since(start)));
         }
-        self.note_repeats();
+        self.propagate_repeats();
         self.out.push_str(operator);
         if is_lazy {
             self.out.push('?');
         }
-        self.last = Last::Repetition(start);
+        self.last = LastToken::Repetition(start);
         Ok(())
     }
 
-    /// `{n}`, `{n,}`, `{n,m}`, or else a plain brace.
+    /// Parses `{n}`, `{n,}` or `{n,m}`. Any other `{` is a literal.
     fn braces(&mut self) -> Result<(), String> {
         let inside = &self.rest[1..];
         let len = inside.bytes().take_while(|b| b.is_ascii_digit() || *b == b',').count();
@@ -251,10 +257,10 @@ impl<'a> Rewriter<'a> {
         let Some((len, low, high)) = counts else {
             self.take(1);
             self.out.push_str("\\{");
-            self.single();
+            self.record_simple_atom();
             return Ok(());
         };
-        let start = self.at();
+        let start = self.offset();
         let operator = self.take(len);
         if low > high || high > MAX_REPEAT {
             return Err(format!("invalid repeat count: `{operator}`"));
@@ -265,7 +271,7 @@ impl<'a> Rewriter<'a> {
     fn escape(&mut self) -> Result<(), String> {
         if let Some(quoted) = self.rest.strip_prefix("\\Q") {
             let end = quoted.find("\\E").unwrap_or(quoted.len());
-            self.single();
+            self.record_simple_atom();
             self.out.push_str(&regex_syntax::escape(&quoted[..end]));
             self.rest = quoted[end..].strip_prefix("\\E").unwrap_or("");
             return Ok(());
@@ -282,18 +288,18 @@ impl<'a> Rewriter<'a> {
             }
             _ => {
                 let text = self.class_escape()?;
-                self.single();
+                self.record_simple_atom();
                 let bare = matches!(c, 'd' | 'w' | 's' | 'D' | 'W' | 'S');
                 self.out.push_str(&if bare { format!("[{text}]") } else { text });
                 return Ok(());
             }
         }
         self.take(2);
-        self.single();
+        self.record_simple_atom();
         Ok(())
     }
 
-    /// An escape that may also stand in a class; takes it and gives it in Rust's syntax.
+    /// Consumes an escape that is also valid inside a class and returns its translation.
     fn class_escape(&mut self) -> Result<String, String> {
         let c = self.rest[1..].chars().next().ok_or(TRAILING_BACKSLASH)?;
         let text = match c {
@@ -311,31 +317,32 @@ impl<'a> Rewriter<'a> {
             _ => return Err(format!("invalid escape sequence: `\\{c}`")),
         };
         if matches!(c, 'D' | 'W' | 'S') {
-            self.pay_for_folding(FOLDED_MOST)?;
+            self.charge_for_folding(STEPS_TO_FOLD_ALL)?;
         }
         self.take(1 + c.len_utf8());
         Ok(text)
     }
 
-    fn pay(&self, n_steps: u64) -> Result<(), String> {
-        self.budget.take(n_steps).map_err(|_| TOO_LARGE.to_owned())
+    fn charge(&self, n_steps: u64) -> Result<(), String> {
+        self.budget.charge(n_steps).map_err(|_| TOO_LARGE.to_owned())
     }
 
-    fn pay_for_folding(&self, n_steps: u64) -> Result<(), String> {
-        if self.folds { self.pay(n_steps) } else { Ok(()) }
+    fn charge_for_folding(&self, n_steps: u64) -> Result<(), String> {
+        if self.folds_case { self.charge(n_steps) } else { Ok(()) }
     }
 
-    /// `\p{..}` or `\pL`: alike in both syntaxes.
+    /// Consumes `\p{..}` or `\pL`, which need no translation.
     fn property(&mut self) -> Result<String, String> {
-        self.pay(STEPS_OF_PROPERTY)?;
-        self.pay_for_folding(FOLDED_MOST)?;
+        self.charge(STEPS_PER_PROPERTY)?;
+        self.charge_for_folding(STEPS_TO_FOLD_ALL)?;
         let after = &self.rest[2..];
         let len = match after.chars().next() {
             Some('{') => after.find('}').map_or(after.len(), |at| at + 1),
             first => first.map_or(0, char::len_utf8),
         };
         let text = self.take(2 + len);
-        // Rust knows properties by `=` besides, and drops what is not ASCII from names.
+        // Unlike Go, the `regex` crate accepts `name=value` properties and ignores non-ASCII
+        // characters in names.
         let is_plain = text.is_ascii() && !text.contains(['=', ':']);
         if !is_plain || regex_syntax::parse(text).is_err() {
             return Err(format!("invalid character class range: `{text}`"));
@@ -343,9 +350,9 @@ impl<'a> Rewriter<'a> {
         Ok(text.to_owned())
     }
 
-    /// `\x{..}` or `\xff`: alike in both syntaxes.
+    /// Consumes `\x{..}` or `\xff`, which need no translation.
     fn hex(&mut self) -> Result<String, String> {
-        let start = self.at();
+        let start = self.offset();
         self.take(2);
         let in_braces = self.rest.starts_with('{');
         let (mut value, mut n_digits) = (0_u32, 0);
@@ -354,19 +361,19 @@ impl<'a> Rewriter<'a> {
         }
         loop {
             if !in_braces && n_digits == 2 {
-                return Ok(self.since(start).to_owned());
+                return Ok(self.consumed_since(start).to_owned());
             }
             let next = self.rest.chars().next();
             self.take(next.map_or(0, char::len_utf8));
             match next.map(|c| (c, c.to_digit(16))) {
                 Some(('}', _)) if in_braces && n_digits > 0 => {
-                    return Ok(self.since(start).to_owned());
+                    return Ok(self.consumed_since(start).to_owned());
                 }
                 Some((_, Some(digit))) if value * 16 + digit <= char::MAX as u32 => {
                     value = value * 16 + digit;
                     n_digits += 1;
                 }
-                // The second of two digits is read even if the first is none.
+                // Go consumes the second character even if the first is not a hex digit.
                 Some((_, None)) if !in_braces && n_digits == 0 => {
                     let second = self.rest.chars().next().map_or(0, char::len_utf8);
                     self.take(second);
@@ -377,9 +384,10 @@ impl<'a> Rewriter<'a> {
         }
     }
 
-    /// `\0` and up to three octal digits; one digit that is not zero would refer back.
+    /// Consumes an escape of up to three octal digits. Rejects a single non-zero digit, which would
+    /// be a backreference.
     fn octal(&mut self) -> Result<String, String> {
-        let start = self.at();
+        let start = self.offset();
         self.take(1);
         let digits = self.rest.bytes().take(3).take_while(|b| matches!(b, b'0'..=b'7')).count();
         let text = self.take(digits);
@@ -390,7 +398,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn bad_escape(&self, start: usize) -> String {
-        format!("invalid escape sequence: `{}`", self.since(start))
+        format!("invalid escape sequence: `{}`", self.consumed_since(start))
     }
 
     fn class(&mut self) -> Result<(), String> {
@@ -404,14 +412,14 @@ impl<'a> Rewriter<'a> {
             self.out.push('^');
         }
         let mut first = true;
-        let mut item_start = self.at();
+        let mut item_start = self.offset();
         let mut n_ranges = 0;
         loop {
             let Some(c) = self.rest.chars().next() else { return Err(missing()) };
-            // The parser looks at all ranges again after each item.
+            // `regex_syntax` rescans all ranges after each item.
             let is_property = self.rest.starts_with("\\p") || self.rest.starts_with("\\P");
-            n_ranges += if is_property { RANGES_OF_PROPERTY } else { 1 };
-            self.pay(n_ranges)?;
+            n_ranges += if is_property { RANGES_PER_PROPERTY } else { 1 };
+            self.charge(n_ranges)?;
             match c {
                 ']' if !first => break,
                 '[' if let Some(end) = self.posix_len() => {
@@ -421,11 +429,11 @@ impl<'a> Rewriter<'a> {
                         return Err(format!("invalid character class range: `{posix}`"));
                     }
                     if posix.contains('^') {
-                        self.pay_for_folding(FOLDED_MOST)?;
+                        self.charge_for_folding(STEPS_TO_FOLD_ALL)?;
                     }
                     self.out.push_str(posix);
                 }
-                // A dash between two items is a range; elsewhere it is plain.
+                // A dash between two items forms a range. Anywhere else it is a literal.
                 '-' if !first
                     && !self.rest[1..].starts_with(']')
                     && self.range_may_start(inside) =>
@@ -435,23 +443,25 @@ impl<'a> Rewriter<'a> {
                         return Err(missing());
                     }
                     self.out.push('-');
-                    let from = self.since(item_start);
-                    let end_start = self.at();
+                    let from = self.consumed_since(item_start);
+                    let end_start = self.offset();
                     let end = self.class_item()?;
-                    let ends =
-                        (class_char(&from[..from.len() - 1]), class_char(self.since(end_start)));
+                    let ends = (
+                        class_char(&from[..from.len() - 1]),
+                        class_char(self.consumed_since(end_start)),
+                    );
                     if let (Some(low), Some(high)) = ends {
                         if low > high {
-                            let range = self.since(item_start);
+                            let range = self.consumed_since(item_start);
                             return Err(format!("invalid character class range: `{range}`"));
                         }
                         let n_chars = high as u64 - low as u64;
-                        self.pay_for_folding(n_chars * STEPS_OF_FOLDED_CHAR)?;
+                        self.charge_for_folding(n_chars * STEPS_PER_FOLDED_CHAR)?;
                     }
                     self.out.push_str(&end);
                 }
                 _ => {
-                    item_start = self.at();
+                    item_start = self.offset();
                     let item = self.class_item()?;
                     self.out.push_str(&item);
                 }
@@ -460,28 +470,28 @@ impl<'a> Rewriter<'a> {
         }
         self.take(1);
         self.out.push(']');
-        self.single();
+        self.record_simple_atom();
         Ok(())
     }
 
-    /// The length of the `[:name:]` that comes next; a colon does not open and close at once.
+    /// Returns the length of the `[:name:]` at the current position, if any. `[:]` does not count.
     fn posix_len(&mut self) -> Option<usize> {
         const OPEN: &str = "[:";
         const CLOSE: &str = ":]";
         if !self.rest.starts_with(OPEN) {
             return None;
         }
-        let name = self.at() + OPEN.len();
+        let name = self.offset() + OPEN.len();
         if self.next_posix_end.is_none_or(|end| end < name) {
-            let end = self.whole[name..].find(CLOSE);
-            self.next_posix_end = Some(end.map_or(self.whole.len(), |end| name + end));
+            let end = self.pattern[name..].find(CLOSE);
+            self.next_posix_end = Some(end.map_or(self.pattern.len(), |end| name + end));
         }
-        let end = self.next_posix_end.filter(|end| *end < self.whole.len())?;
-        Some(end + CLOSE.len() - self.at())
+        let end = self.next_posix_end.filter(|end| *end < self.pattern.len())?;
+        Some(end + CLOSE.len() - self.offset())
     }
 
-    /// Whether what stands before a dash is a single character, so that the dash makes a range. A
-    /// range or a class cannot start another one. What is inside the class begins at `start`.
+    /// Returns whether the previous class item is a single character, in which case a dash starts a
+    /// range. `start` is the offset of the class contents in the output.
     fn range_may_start(&self, start: usize) -> bool {
         let inside = &self.out[start..];
         let before: Vec<char> = inside.chars().rev().take(3).collect();
@@ -490,7 +500,7 @@ impl<'a> Rewriter<'a> {
         !ends_range && !class && !inside.is_empty() && inside != "^"
     }
 
-    /// An item of a class in Rust's syntax.
+    /// Consumes one class item and returns its translation.
     fn class_item(&mut self) -> Result<String, String> {
         match self.rest.chars().next() {
             Some('\\') => self.class_escape(),
@@ -498,12 +508,12 @@ impl<'a> Rewriter<'a> {
                 self.take(c.len_utf8());
                 Ok(regex_syntax::escape(c.encode_utf8(&mut [0; 4])))
             }
-            None => Err(format!("missing closing ]: `{}`", self.whole)),
+            None => Err(format!("missing closing ]: `{}`", self.pattern)),
         }
     }
 }
 
-/// The character that an item of a class is, where it is one.
+/// Returns the character that a class item denotes, if it denotes exactly one.
 fn class_char(item: &str) -> Option<char> {
     let Some(escape) = item.strip_prefix('\\') else { return item.chars().next() };
     let c = escape.chars().next()?;
@@ -522,7 +532,7 @@ fn class_char(item: &str) -> Option<char> {
     }
 }
 
-/// How a named group begins after its parenthesis.
-fn named_head(rest: &str) -> Option<&'static str> {
+/// Returns the `?P<` or `?<` prefix if `rest` starts a named group.
+fn named_group_prefix(rest: &str) -> Option<&'static str> {
     ["?P<", "?<"].into_iter().find(|head| rest.starts_with(head))
 }

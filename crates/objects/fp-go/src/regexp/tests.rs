@@ -1,17 +1,17 @@
-//! Patterns that Go takes or refuses, and in which words.
+//! Tests that patterns match and fail as they do in Go, with the same error messages.
 
 use super::*;
 
-/// One line per pattern and text: whether it matches, or why it is refused.
+/// Returns `"true"` or `"false"` depending on whether the pattern matches, or the compile error.
 fn check(pattern: &str, text: &str) -> String {
     match compile(pattern, &Budget::default()) {
         Ok(regex) => regex.is_match(text, &Budget::default()).expect(pattern).to_string(),
-        Err(why) => why,
+        Err(reason) => reason,
     }
 }
 
 #[test]
-fn speaks_go() {
+fn accepts_go_syntax() {
     let cases = [
         (r"^\d+$", "12", "true"),
         (r"^\101\60$", "A0", "true"),
@@ -48,7 +48,7 @@ fn speaks_go() {
 }
 
 #[test]
-fn refuses_what_go_refuses() {
+fn rejects_invalid_patterns_like_go() {
     let cases = [
         (r"(a{1000}){1000}", "error parsing regexp: invalid repeat count: `{1000}`"),
         (r"a{1001}", "error parsing regexp: invalid repeat count: `{1001}`"),
@@ -81,7 +81,7 @@ fn refuses_what_go_refuses() {
 }
 
 #[test]
-fn finds_what_the_regex_crate_finds() {
+fn agrees_with_regex_crate() {
     let atoms = ["a", "b", "[ab]", "(?:a|ab)", "(?:ab|a|)", r"\b", "^", "$", "."];
     let repetitions = ["", "*", "+", "?", "*?", "+?", "{1,2}", "{2}", "{2,}?"];
     let parts: Vec<String> = atoms
@@ -93,12 +93,12 @@ fn finds_what_the_regex_crate_finds() {
         for second in &parts {
             let pattern = format!("{first}{second}");
             let oracle = regex::Regex::new(&pattern.replace(r"\b", r"(?-u:\b)")).expect(&pattern);
-            let ours = compile(&pattern, &Budget::default()).expect(&pattern);
+            let compiled = compile(&pattern, &Budget::default()).expect(&pattern);
             for text in texts {
                 let all: Vec<&str> = oracle.find_iter(text).map(|m| m.as_str()).collect();
-                let found = ours.find_all(text, usize::MAX, &Budget::default());
+                let found = compiled.find_all(text, usize::MAX, &Budget::default());
                 assert_eq!(found, Ok(all), "{pattern} in {text:?}");
-                let matches = ours.is_match(text, &Budget::default());
+                let matches = compiled.is_match(text, &Budget::default());
                 assert_eq!(matches, Ok(oracle.is_match(text)), "{pattern} in {text:?}");
             }
         }
@@ -106,7 +106,7 @@ fn finds_what_the_regex_crate_finds() {
 }
 
 #[test]
-fn budget() {
+fn budget_limits_compiling_and_matching() {
     for ordinary in [r"^[\p{L}\p{N} _-]{1,255}$", "^.{1,255}$", r"\pL{1000}", "^(?i)[a-z]{1,63}$"] {
         let patterns = Patterns::default();
         for n in 0..200 {
@@ -123,23 +123,32 @@ fn budget() {
         &format!("(?i){}", r"[\D]".repeat(100)),
     ] {
         let budget = Budget::default();
-        assert!(compile(large, &budget).is_err_and(|why| why.contains("too large")), "{large:.20}");
-        assert!(compile("a", &budget).is_err(), "nothing is left");
+        assert!(
+            compile(large, &budget).is_err_and(|reason| reason.contains("too large")),
+            "{large:.20}"
+        );
+        assert!(compile("a", &budget).is_err(), "the budget should be exhausted");
     }
-    let apart: String =
+    let disjoint: String =
         (0..20_000).rev().filter_map(|n| char::from_u32(0x1_0000 + 2 * n)).collect();
-    let apart = compile(&format!("[{apart}]"), &Budget::default());
-    assert!(apart.is_err_and(|why| why.contains("too large")), "a class of 20,000 ranges");
-    // These would take minutes if each looked for its end.
+    let disjoint = compile(&format!("[{disjoint}]"), &Budget::default());
+    assert!(disjoint.is_err_and(|reason| reason.contains("too large")), "a class of 20,000 ranges");
+    // These would take minutes if every opening delimiter scanned ahead for its closing one.
     for open in ["{", "[:"] {
         let many = format!("[{}]{}", open.repeat(1 << 19), "{".repeat(1 << 19));
         assert!(compile(&many, &Budget::default()).is_err(), "many {open}");
     }
     let costly = compile("(.{1,100}){1,10}b", &Budget::default()).expect("a small pattern");
-    assert_eq!(costly.is_match(&"a".repeat(1 << 20), &Budget::default()), Err(crate::Spent));
+    assert_eq!(
+        costly.is_match(&"a".repeat(1 << 20), &Budget::default()),
+        Err(crate::BudgetExhausted)
+    );
     let large = compile(".{1000}{1,20}", &Budget::default()).expect_err("nested repetitions");
     assert!(large.contains("invalid"), "{large}");
     let (large, budget) = (compile(&".{1000}".repeat(20), &Budget::default()), Budget::default());
     let large = large.expect("a pattern of 20,000 states");
-    assert!((0..1_000_000).any(|_| large.is_match("", &budget).is_err()), "states are cleared");
+    assert!(
+        (0..1_000_000).any(|_| large.is_match("", &budget).is_err()),
+        "resetting the states should be charged to the budget"
+    );
 }

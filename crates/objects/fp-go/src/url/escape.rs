@@ -1,10 +1,10 @@
-//! Percent escapes, and which bytes stand without one in which part of a URL.
+//! Percent-encoding, with the rules for each URL component.
 
 use std::fmt::Write;
 
 use crate::{quote, quote_bytes};
 
-/// The part of a URL that a text is.
+/// The URL component being escaped or unescaped.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Mode {
     Path,
@@ -34,7 +34,7 @@ pub(super) fn escape(bytes: &[u8], mode: Mode) -> String {
     let mut out = String::with_capacity(bytes.len());
     for byte in bytes {
         if must_escape(*byte, mode) {
-            write!(out, "%{byte:02X}").expect("a String takes all");
+            write!(out, "%{byte:02X}").expect("writing to a String cannot fail");
         } else {
             out.push(char::from(*byte));
         }
@@ -46,7 +46,7 @@ pub(super) fn unescape(text: &str, mode: Mode) -> Result<Vec<u8>, String> {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
     let mut at = 0;
-    let error = |cut: &[u8]| Err(format!("invalid URL escape {}", quote_bytes(cut)));
+    let error = |sequence: &[u8]| Err(format!("invalid URL escape {}", quote_bytes(sequence)));
     while let Some(&byte) = bytes.get(at) {
         at += 1;
         match byte {
@@ -55,14 +55,14 @@ pub(super) fn unescape(text: &str, mode: Mode) -> Result<Vec<u8>, String> {
                     return error(&bytes[at - 1..bytes.len().min(at + 2)]);
                 };
                 let escaped = &bytes[at - 1..at + 2];
-                // Hosts escape only what is not ASCII, and the `%` before a zone.
-                let refused = escaped != b"%25"
+                // In a host, only non-ASCII bytes and the `%` before a zone may be escaped.
+                let is_invalid = escaped != b"%25"
                     && match mode {
                         Mode::Host => value < 0x80,
                         Mode::Zone => value != b' ' && must_escape(value, Mode::Host),
                         _ => false,
                     };
-                if refused {
+                if is_invalid {
                     return error(escaped);
                 }
                 out.push(value);
@@ -88,7 +88,7 @@ fn hex_value(pair: &[u8]) -> Option<u8> {
     Some((high * 16 + low) as u8)
 }
 
-/// Whether an escaped path or fragment holds only what may stand there.
+/// Returns whether an escaped path or fragment contains only permitted characters.
 pub(super) fn is_valid_escaped_path(text: &str, mode: Mode) -> bool {
     text.bytes().all(|b| b"!$&'()*+,;=:@[]%".contains(&b) || !must_escape(b, mode))
 }

@@ -1,11 +1,11 @@
-//! URLs as Go reads and prints them.
+//! Tests that URLs are parsed and formatted as in Go.
 
 use super::*;
 
-/// What Go's `ParseRequestURI` and `Parse` make of them: scheme, host, host name, port, path,
-/// whole.
+/// The expected values come from Go's `ParseRequestURI` and `Parse`. They list the scheme, host,
+/// host name, port and path.
 #[test]
-fn urls_as_go() {
+fn parses_like_go() {
     for (text, want) in [
         ("https://example.com:80/path?q=1#f", "https example.com:80 example.com 80 /path"),
         ("https://[::1]:80/", "https [::1]:80 ::1 80 /"),
@@ -30,7 +30,7 @@ fn urls_as_go() {
         ("/\x01", "parse \"/\\x01\": net/url: invalid control character in URL"),
     ] {
         let got = parse_request_uri(text).and_then(|_| parse_url(text)).map_or_else(
-            |why| why,
+            |reason| reason,
             |url| {
                 let utf8 = |b: &[u8]| String::from_utf8_lossy(b).into_owned();
                 let (name, port) = url.host_and_port();
@@ -50,7 +50,7 @@ fn urls_as_go() {
 }
 
 #[test]
-fn prints_as_go() {
+fn formats_like_go() {
     for (text, want) in [
         ("HTTPS://a/b?#", "https://a/b?"),
         ("https://u:p@h:1/%7e?q#f%20", "https://u:p@h:1/%7e?q#f%20"),
@@ -65,7 +65,7 @@ fn prints_as_go() {
 }
 
 #[test]
-fn queries_as_go() {
+fn parses_queries_like_go() {
     let url = parse_url("/?a=1&b=x+y&a=%20&;=3&%zz=1&&c").expect("a URL");
     let pairs = url.query().into_iter().map(|(key, value)| {
         format!("{}={}", String::from_utf8_lossy(&key), String::from_utf8_lossy(&value))

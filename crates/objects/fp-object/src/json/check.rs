@@ -1,19 +1,18 @@
-//! Reads a document as the parser does, and builds no values.
+//! Validates JSON with the parser's rules, without building values.
 
 use std::ops::Range;
 
 use super::{Error, Parser};
-use crate::meta::Meta;
 
-/// Where the members of an object's `metadata` lie, and those of its annotations.
+/// The byte ranges of the members of `metadata` and `metadata.annotations`.
 #[derive(Default)]
-pub(super) struct Outline {
-    pub metadata_at: usize,
+pub(super) struct MetadataOutline {
+    pub metadata_start: usize,
     pub metadata: Vec<Member>,
     pub annotations: Vec<Member>,
 }
 
-/// Skips the value of a member; the range is that of its key.
+/// A callback that receives the range of a member's key and skips its value.
 type SkipMember<'a, P> = dyn FnMut(&mut P, Range<usize>) -> Result<(), Error> + 'a;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -25,13 +24,13 @@ enum Container {
 impl Parser<'_> {
     pub(super) fn check(mut self, depth_max: usize) -> Result<(), Error> {
         self.skip_value(depth_max)?;
-        self.end()
+        self.expect_end()
     }
 
-    /// Checks an object, and notes where its metadata is. `None` if that is not clear: there is
-    /// none, it comes twice, or a key has escapes and may be its name.
-    pub(super) fn outline(mut self, depth_max: usize) -> Result<Option<Outline>, Error> {
-        let mut out = Outline::default();
+    /// Validates an object and locates its metadata. Returns `None` if `metadata` is missing or
+    /// duplicated, or if a key contains escapes and could therefore spell `metadata`.
+    pub(super) fn outline(mut self, depth_max: usize) -> Result<Option<MetadataOutline>, Error> {
+        let mut out = MetadataOutline::default();
         let (mut n_found, mut has_escapes) = (0, false);
         self.skip_object(&mut |parser, key| {
             let key = &parser.bytes[key];
@@ -41,48 +40,48 @@ impl Parser<'_> {
             if !is_metadata || parser.peek()? != b'{' {
                 return parser.skip_value(depth_max - 1);
             }
-            out.metadata_at = parser.at;
+            out.metadata_start = parser.offset;
             parser.skip_object(&mut |parser, key| {
                 let start = parser.skip_to_value()?;
                 if parser.bytes[key.clone()] == *b"annotations" && parser.bytes[start] == b'{' {
                     parser.skip_object(&mut |parser, key| {
                         let start = parser.skip_to_value()?;
                         parser.skip_value(depth_max - 3)?;
-                        out.annotations.push(Member { key, value: start..parser.at });
+                        out.annotations.push(Member { key, value: start..parser.offset });
                         Ok(())
                     })?;
                 } else {
                     parser.skip_value(depth_max - 2)?;
                 }
-                out.metadata.push(Member { key, value: start..parser.at });
+                out.metadata.push(Member { key, value: start..parser.offset });
                 Ok(())
             })
         })?;
-        self.end()?;
-        Ok((n_found == 1 && !has_escapes && out.metadata_at > 0).then_some(out))
+        self.expect_end()?;
+        Ok((n_found == 1 && !has_escapes && out.metadata_start > 0).then_some(out))
     }
 
     fn skip_to_value(&mut self) -> Result<usize, Error> {
         self.peek()?;
-        Ok(self.at)
+        Ok(self.offset)
     }
 
-    /// Skips the object that comes next. `value` skips each of its values.
-    fn skip_object(&mut self, value: &mut SkipMember<'_, Self>) -> Result<(), Error> {
+    /// Skips the next object, calling `skip_member` to skip each of its values.
+    fn skip_object(&mut self, skip_member: &mut SkipMember<'_, Self>) -> Result<(), Error> {
         self.peek()?;
-        self.at += 1;
+        self.offset += 1;
         if self.peek()? == b'}' {
-            self.at += 1;
+            self.offset += 1;
             return Ok(());
         }
         loop {
-            let start = self.at + 1;
-            let end = self.key(|parser| parser.check_string().map(|()| parser.at - 1))?;
-            value(self, start..end)?;
+            let start = self.offset + 1;
+            let end = self.key(|parser| parser.check_string().map(|()| parser.offset - 1))?;
+            skip_member(self, start..end)?;
             match self.peek()? {
-                b',' => self.at += 1,
+                b',' => self.offset += 1,
                 b'}' => {
-                    self.at += 1;
+                    self.offset += 1;
                     return Ok(());
                 }
                 _ => return Err(self.unexpected("after object key:value pair")),
@@ -91,7 +90,7 @@ impl Parser<'_> {
         }
     }
 
-    /// Skips the value that comes next.
+    /// Validates and skips the next value.
     fn skip_value(&mut self, depth_max: usize) -> Result<(), Error> {
         let mut open = Vec::new();
         loop {
@@ -99,11 +98,11 @@ impl Parser<'_> {
                 open.push(container);
                 continue;
             }
-            // After a whole value: what comes next, or the ends of containers.
+            // After a complete value, expect a comma or a closing bracket.
             loop {
                 let Some(container) = open.last() else { return Ok(()) };
                 let byte = self.peek()?;
-                self.at += 1;
+                self.offset += 1;
                 match (container, byte) {
                     (Container::Array, b',') => break,
                     (Container::Object, b',') => {
@@ -113,7 +112,7 @@ impl Parser<'_> {
                     }
                     (Container::Array, b']') | (Container::Object, b'}') => drop(open.pop()),
                     _ => {
-                        self.at -= 1;
+                        self.offset -= 1;
                         return Err(self.unexpected("after a value"));
                     }
                 }
@@ -121,21 +120,22 @@ impl Parser<'_> {
         }
     }
 
-    /// Skips a scalar or an empty container. Returns a container whose first value comes next.
+    /// Skips a scalar or an empty container. For a non-empty container, advances to its first value
+    /// and returns the container type.
     fn check_value(&mut self, may_open: bool) -> Result<Option<Container>, Error> {
         let (container, end) = match self.peek()? {
             b'{' => (Container::Object, b'}'),
             b'[' => (Container::Array, b']'),
             b'"' => return self.check_string().map(|()| None),
-            // Numbers and words take no memory.
-            _ => return self.open().map(|_| None),
+            // Parsing numbers, booleans and null does not allocate.
+            _ => return self.begin_value().map(|_| None),
         };
         if !may_open {
             return Err(Error::TooDeep);
         }
-        self.at += 1;
+        self.offset += 1;
         if self.peek()? == end {
-            self.at += 1;
+            self.offset += 1;
             return Ok(None);
         }
         if container == Container::Object {
@@ -145,19 +145,19 @@ impl Parser<'_> {
     }
 
     fn check_string(&mut self) -> Result<(), Error> {
-        self.at += 1;
+        self.offset += 1;
         loop {
-            while self.byte()? >= 0x20 && !matches!(self.bytes[self.at], b'"' | b'\\') {
-                self.at += 1;
+            while self.byte()? >= 0x20 && !matches!(self.bytes[self.offset], b'"' | b'\\') {
+                self.offset += 1;
             }
-            self.at += 1;
-            match self.bytes[self.at - 1] {
+            self.offset += 1;
+            match self.bytes[self.offset - 1] {
                 b'"' => return Ok(()),
                 b'\\' => {
                     self.escape()?;
                 }
                 _ => {
-                    self.at -= 1;
+                    self.offset -= 1;
                     return Err(self.unexpected("in string literal"));
                 }
             }
@@ -165,7 +165,7 @@ impl Parser<'_> {
     }
 }
 
-/// Where a member's key (without quotes) and its value lie.
+/// The byte ranges of a member's key (without quotes) and value.
 pub(super) struct Member {
     pub key: Range<usize>,
     pub value: Range<usize>,
@@ -173,7 +173,7 @@ pub(super) struct Member {
 
 #[cfg(test)]
 mod tests {
-    use crate::json::{MAX_DEPTH, decode_stored, take_in};
+    use crate::json::{MAX_DEPTH, decode_stored, validate_with_server_fields};
 
     #[test]
     fn agrees_with_the_parser() {
@@ -206,7 +206,8 @@ mod tests {
             "1",
             "",
         ] {
-            let checked = take_in(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
+            let checked =
+                validate_with_server_fields(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
             let decoded = decode_stored(body.as_bytes());
             assert_eq!(checked.is_ok(), decoded.is_ok(), "{body}: {checked:?} {decoded:?}");
         }
@@ -214,9 +215,12 @@ mod tests {
         for n in [MAX_DEPTH - 1, MAX_DEPTH] {
             let body = deep(n);
             let decoded = decode_stored(body.as_bytes());
-            let checked = take_in(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
+            let checked =
+                validate_with_server_fields(body.as_bytes(), "1", ("kcp.io/cluster", "c"));
             assert_eq!(checked.is_ok(), decoded.is_ok(), "{n} levels");
         }
-        assert!(take_in(b"{\"a\":\"\xff\"}", "1", ("kcp.io/cluster", "c")).is_err());
+        assert!(
+            validate_with_server_fields(b"{\"a\":\"\xff\"}", "1", ("kcp.io/cluster", "c")).is_err()
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Writing JSON: compact, keys sorted, floats as Go prints them.
+//! Encodes compact JSON with sorted keys and Go's float formatting.
 
 use std::io;
 
@@ -7,26 +7,28 @@ use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
 
-/// Compact JSON for the wire.
+/// Encodes a value as compact JSON for the wire.
 pub fn to_vec(value: &impl Serialize) -> Vec<u8> {
     write(value, false)
 }
 
-/// Compact JSON as `encoding/json` writes it: `<`, `>`, `&`, U+2028 and U+2029 escaped. What is
-/// stored; kcp's stored JSON ends with a newline, which the caller adds.
+/// Encodes a value like `encoding/json`, which escapes `<`, `>`, `&`, U+2028 and U+2029.
+///
+/// This is the storage format, except that the caller must add the trailing newline that kcp
+/// writes.
 pub fn to_go_vec(value: &impl Serialize) -> Vec<u8> {
     write(value, true)
 }
 
-/// Appends what [`to_go_vec`] makes of a value.
+/// Like [`to_go_vec`], but appends to `out`.
 pub(crate) fn write_go(value: &impl Serialize, out: &mut Vec<u8>) {
     write_to(out, value, true);
 }
 
-/// The same for a text. Most need no escapes.
-pub(crate) fn write_go_text(text: &str, out: &mut Vec<u8>) {
+/// Like [`write_go`] for a string, with a fast path if nothing needs escaping.
+pub(crate) fn write_go_string(text: &str, out: &mut Vec<u8>) {
     let is_special = |b: u8| b < 0x20 || matches!(b, b'"' | b'\\' | b'<' | b'>' | b'&' | 0xe2);
-    if has_any(text.as_bytes(), is_special) {
+    if any_byte(text.as_bytes(), is_special) {
         return write_to(out, &text, true);
     }
     out.push(b'"');
@@ -34,28 +36,28 @@ pub(crate) fn write_go_text(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// Whether any byte of a text is wanted. Each chunk is scanned to its end, so that the compiler can
-/// vectorise the loop.
-pub(crate) fn has_any(text: &[u8], is_wanted: impl Fn(u8) -> bool) -> bool {
+/// Returns whether any byte matches `predicate`. Each chunk is scanned to its end so that the
+/// compiler can vectorise the loop.
+pub(crate) fn any_byte(text: &[u8], predicate: impl Fn(u8) -> bool) -> bool {
     const CHUNK_BYTES: usize = 32;
-    let in_chunk = |part: &[u8]| part.iter().fold(false, |found, byte| found | is_wanted(*byte));
+    let in_chunk = |part: &[u8]| part.iter().fold(false, |found, byte| found | predicate(*byte));
     text.chunks(CHUNK_BYTES).any(in_chunk)
 }
 
-/// [`to_vec`] as text.
+/// Like [`to_vec`], but returns a string.
 pub fn to_string(value: &impl Serialize) -> String {
     String::from_utf8(to_vec(value)).expect("JSON is written as UTF-8")
 }
 
-/// [`to_go_vec`] as text.
+/// Like [`to_go_vec`], but returns a string.
 pub fn to_go_string(value: &impl Serialize) -> String {
     String::from_utf8(to_go_vec(value)).expect("JSON is written as UTF-8")
 }
 
-/// How many bytes [`to_vec`] makes.
-pub fn length(value: &impl Serialize) -> usize {
-    struct Count(usize);
-    impl io::Write for Count {
+/// Returns the number of bytes that [`to_vec`] would produce.
+pub fn encoded_len(value: &impl Serialize) -> usize {
+    struct ByteCounter(usize);
+    impl io::Write for ByteCounter {
         fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
             self.0 += bytes.len();
             Ok(bytes.len())
@@ -64,24 +66,24 @@ pub fn length(value: &impl Serialize) -> usize {
             Ok(())
         }
     }
-    let mut count = Count(0);
+    let mut count = ByteCounter(0);
     write_to(&mut count, value, false);
     count.0
 }
 
-fn write(value: &impl Serialize, html: bool) -> Vec<u8> {
+fn write(value: &impl Serialize, escape_html: bool) -> Vec<u8> {
     let mut out = Vec::with_capacity(512);
-    write_to(&mut out, value, html);
+    write_to(&mut out, value, escape_html);
     out
 }
 
-fn write_to(out: impl io::Write, value: &impl Serialize, html: bool) {
-    let mut serializer = Serializer::with_formatter(out, GoFormatter { html });
-    value.serialize(&mut serializer).expect("the writer takes all, and keys are text");
+fn write_to(out: impl io::Write, value: &impl Serialize, escape_html: bool) {
+    let mut serializer = Serializer::with_formatter(out, GoFormatter { escape_html });
+    value.serialize(&mut serializer).expect("the writer is infallible and all keys are strings");
 }
 
 struct GoFormatter {
-    html: bool,
+    escape_html: bool,
 }
 
 impl Formatter for GoFormatter {
@@ -95,10 +97,10 @@ impl Formatter for GoFormatter {
         fragment: &str,
     ) -> io::Result<()> {
         let bytes = fragment.as_bytes();
-        // U+2028 and U+2029 are e2 80 a8 and e2 80 a9. A table looks at a byte in the time in which
-        // memchr looks at dozens, and fragments are as long as a Secret's data.
+        // U+2028 and U+2029 are encoded as e2 80 a8 and e2 80 a9. Fragments can be as large as a
+        // Secret's data, so use memchr, which is dozens of times faster than a lookup table.
         let special = || memchr3(b'<', b'>', b'&', bytes).or_else(|| memchr(0xe2, bytes));
-        if !self.html || special().is_none() {
+        if !self.escape_html || special().is_none() {
             return writer.write_all(fragment.as_bytes());
         }
         let mut from = 0;
@@ -126,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn writes_as_go() {
+    fn encodes_like_go() {
         let value = json!({"b": "<a>&\u{2028}é€\u{7f}\u{1}\u{8}\n\"", "a": [1.0, 1e21, -5, null]});
         assert_eq!(
             to_go_string(&value),

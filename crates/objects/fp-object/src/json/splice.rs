@@ -1,46 +1,45 @@
-//! Reading and setting a few fields of `metadata` in JSON bytes, without parsing the whole
-//! document.
+//! Reads and sets a few `metadata` fields in encoded JSON without parsing the whole document.
 //!
-//! The scanner trusts that the bytes are JSON which this module or Go wrote, with one `metadata`.
-//! What it does not understand (an escaped key, keys out of order, a `metadata` of another type) it
-//! leaves to a parse.
+//! The scanner assumes valid JSON with a single `metadata` member, as written by this crate or by
+//! Go. Anything it cannot handle, such as escaped keys, unsorted keys or a non-object `metadata`,
+//! requires a full parse.
 
 use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 
-use super::check::{Member, Outline};
-use super::{Error, MAX_DEPTH, Parser, decode_stored, decode_value, to_go_vec, write_go_text};
+use super::check::{Member, MetadataOutline};
+use super::{Error, MAX_DEPTH, Parser, decode_stored, decode_value, to_go_vec, write_go_string};
 use crate::meta::Meta;
 use crate::{Object, Value};
 
-/// What is asked of a stored object often.
+/// The frequently used metadata fields of a stored object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scanned {
+pub struct MetaSummary {
     pub uid: String,
     /// Sorted by key.
     pub labels: Box<[(Box<str>, Box<str>)]>,
     pub deleting: bool,
 }
 
-/// Reads [`Scanned`] from an object's JSON; members that are absent or mistyped stay empty.
-pub fn scan_meta(json: &[u8]) -> Result<Scanned, Error> {
+/// Extracts a [`MetaSummary`] from an object's JSON. Missing or mistyped fields are left empty.
+pub fn scan_meta(json: &[u8]) -> Result<MetaSummary, Error> {
     match metadata_members(json) {
-        Some((_, found)) => Scanned::read(json, &found),
-        None => Ok(Scanned::of(&decode_stored(json)?)),
+        Some((_, found)) => MetaSummary::read(json, &found),
+        None => Ok(MetaSummary::from_object(&decode_stored(json)?)),
     }
 }
 
-impl Scanned {
+impl MetaSummary {
     fn read(json: &[u8], metadata: &[Member]) -> Result<Self, Error> {
         let mut out = Self::default();
         for member in metadata {
-            out.take(&json[member.key.clone()], &json[member.value.clone()])?;
+            out.read_field(&json[member.key.clone()], &json[member.value.clone()])?;
         }
         Ok(out)
     }
 
-    fn take(&mut self, key: &[u8], raw: &[u8]) -> Result<(), Error> {
+    fn read_field(&mut self, key: &[u8], raw: &[u8]) -> Result<(), Error> {
         match key {
             b"uid" => {
                 if let (Value::String(uid), _) = decode_value(raw)? {
@@ -58,8 +57,8 @@ impl Scanned {
         Ok(())
     }
 
-    /// The same from a parsed object.
-    pub fn of(object: &Object) -> Self {
+    /// Extracts the summary from a parsed object.
+    pub fn from_object(object: &Object) -> Self {
         let labels = object.at(&["metadata", "labels"]).and_then(Value::as_object);
         Self {
             uid: object.uid().into(),
@@ -73,19 +72,19 @@ fn sorted_labels(map: &Object) -> Box<[(Box<str>, Box<str>)]> {
     map.iter().filter_map(|(k, v)| Some((k.as_str().into(), v.as_str()?.into()))).collect()
 }
 
-/// The bytes of `metadata` within an object's JSON, where the scanner finds them.
+/// Returns the encoded `metadata` of an object, if the scanner can find it.
 pub fn metadata_slice(json: &[u8]) -> Option<&[u8]> {
-    let start = metadata(json)?;
+    let start = find_metadata(json)?;
     Some(&json[start..skip_value(json, start)?])
 }
 
-/// The bytes of a member of an object, where the scanner finds it.
+/// Returns the encoded value of a top-level member, if the scanner can find it.
 pub fn member_slice<'a>(json: &'a [u8], name: &str) -> Option<&'a [u8]> {
-    let start = value_of(json, name)?;
+    let start = find_value(json, name)?;
     Some(&json[start..skip_value(json, start)?])
 }
 
-/// Reads a member of an object as `T`. `None` if it is absent or has another type.
+/// Deserializes a top-level member as `T`. Returns `None` if it is missing or has the wrong type.
 pub fn read_member<T: DeserializeOwned>(json: &[u8], name: &str) -> Option<T> {
     match member_slice(json, name) {
         Some(raw) => serde_json::from_slice(raw).ok(),
@@ -93,39 +92,41 @@ pub fn read_member<T: DeserializeOwned>(json: &[u8], name: &str) -> Option<T> {
     }
 }
 
-fn metadata(json: &[u8]) -> Option<usize> {
-    value_of(json, "metadata").filter(|start| json.get(*start) == Some(&b'{'))
+fn find_metadata(json: &[u8]) -> Option<usize> {
+    find_value(json, "metadata").filter(|start| json.get(*start) == Some(&b'{'))
 }
 
-/// Where the value of a member starts. Most of an object comes after `metadata`, so the scanner
-/// looks no further than it must.
-fn value_of(json: &[u8], name: &str) -> Option<usize> {
-    let mut at = opened(json, 0)?;
+/// Returns the offset of a top-level member's value. Stops at the first match, which avoids
+/// scanning the bulk of an object that follows `metadata`.
+fn find_value(json: &[u8], name: &str) -> Option<usize> {
+    let mut at = first_member_offset(json, 0)?;
     loop {
-        let (key, start) = key(json, at)?;
+        let (key, start) = scan_key(json, at)?;
         if json[key] == *name.as_bytes() {
             return Some(start);
         }
-        match behind(json, skip_value(json, start)?)? {
-            Behind::Member(next) => at = next,
-            Behind::End(_) => return None,
+        match after_value(json, skip_value(json, start)?)? {
+            AfterValue::Member(next) => at = next,
+            AfterValue::End(_) => return None,
         }
     }
 }
 
-/// Where `metadata` starts, and its members.
+/// Returns the offset and the members of `metadata`.
 fn metadata_members(json: &[u8]) -> Option<(usize, Vec<Member>)> {
-    let at = metadata(json)?;
-    Some((at, members(json, at)?))
+    let at = find_metadata(json)?;
+    Some((at, scan_members(json, at)?))
 }
 
-/// The pieces that make an object's JSON without its `apiVersion` and `kind`, where the scanner
-/// finds both and something behind them. It looks no further than it must.
-pub fn untyped(json: &[u8]) -> Option<[&[u8]; 3]> {
-    let mut at = opened(json, 0)?;
+/// Returns three slices that concatenate to the object without `apiVersion` and `kind`.
+///
+/// Returns `None` unless both are found and followed by another member. The rest of the object is
+/// not scanned.
+pub fn without_type_meta(json: &[u8]) -> Option<[&[u8]; 3]> {
+    let mut at = first_member_offset(json, 0)?;
     let mut next_cut = || {
         loop {
-            let (member, next) = member(json, at)?;
+            let (member, next) = scan_member(json, at)?;
             let start = std::mem::replace(&mut at, next?);
             if matches!(&json[member.key], b"apiVersion" | b"kind") {
                 return Some(start..at);
@@ -136,33 +137,34 @@ pub fn untyped(json: &[u8]) -> Option<[&[u8]; 3]> {
     Some([&json[..first.start], &json[first.end..second.start], &json[second.end..]])
 }
 
-/// The members at the paths `wanted` and nothing else of an object, where the scanner finds its
-/// way. It is much faster than parsing the whole document.
-pub fn pick(json: &[u8], wanted: &[&[&str]]) -> Option<Object> {
+/// Decodes only the members at `paths`, which is much faster than parsing the whole document.
+/// Returns `None` if the scanner cannot handle the input.
+pub fn pick(json: &[u8], paths: &[&[&str]]) -> Option<Object> {
     let mut picked = Object::new();
-    pick_from(json, 0, wanted, &mut picked)?;
+    pick_from(json, 0, paths, &mut picked)?;
     Some(picked)
 }
 
-/// Picks from the object at `open`, and returns where it ends.
-fn pick_from(json: &[u8], open: usize, wanted: &[&[&str]], into: &mut Object) -> Option<usize> {
-    let mut at = opened(json, open)?;
+/// Copies the members at `paths` from the object that starts at `open`. Returns the object's end
+/// offset.
+fn pick_from(json: &[u8], open: usize, paths: &[&[&str]], into: &mut Object) -> Option<usize> {
+    let mut at = first_member_offset(json, open)?;
     if json.get(at) == Some(&b'}') {
         return Some(at + 1);
     }
     loop {
-        let (key, start) = key(json, at)?;
+        let (key, start) = scan_key(json, at)?;
         let key = std::str::from_utf8(&json[key]).ok()?;
-        let below = wanted.iter().filter_map(|path| path.split_first());
-        let below: Vec<_> =
-            below.filter(|(first, _)| **first == key).map(|(_, rest)| rest).collect();
-        let end = if below.is_empty() {
+        let subpaths = paths.iter().filter_map(|path| path.split_first());
+        let subpaths: Vec<_> =
+            subpaths.filter(|(first, _)| **first == key).map(|(_, rest)| rest).collect();
+        let end = if subpaths.is_empty() {
             skip_value(json, start)?
         } else if into.contains_key(key) {
             return None;
-        } else if json[start] == b'{' && below.iter().all(|rest| !rest.is_empty()) {
+        } else if json[start] == b'{' && subpaths.iter().all(|rest| !rest.is_empty()) {
             let mut inner = Object::new();
-            let end = pick_from(json, start, &below, &mut inner)?;
+            let end = pick_from(json, start, &subpaths, &mut inner)?;
             into.insert(key.to_owned(), inner.into());
             end
         } else {
@@ -170,9 +172,9 @@ fn pick_from(json: &[u8], open: usize, wanted: &[&[&str]], into: &mut Object) ->
             into.insert(key.to_owned(), decode_value(&json[start..end]).ok()?.0);
             end
         };
-        match behind(json, end)? {
-            Behind::Member(next) => at = next,
-            Behind::End(end) => return Some(end),
+        match after_value(json, end)? {
+            AfterValue::Member(next) => at = next,
+            AfterValue::End(end) => return Some(end),
         }
     }
 }
@@ -185,35 +187,35 @@ pub fn with_server_fields(
     annotation: (&'static str, &str),
 ) -> Result<Vec<u8>, Error> {
     let json = json.trim_ascii_end();
-    let spliced =
-        outline(json).and_then(|found| spliced(json, &found, resource_version, annotation));
+    let spliced = outline(json)
+        .and_then(|found| splice_server_fields(json, &found, resource_version, annotation));
     spliced.map_or_else(|| set_in_object(json, resource_version, annotation), Ok)
 }
 
-fn outline(json: &[u8]) -> Option<Outline> {
+fn outline(json: &[u8]) -> Option<MetadataOutline> {
     let (metadata_at, metadata) = metadata_members(json)?;
-    let annotations = match find(json, &metadata, "annotations") {
-        Some(member) if json[member.value.start] == b'{' => members(json, member.value.start)?,
+    let annotations = match find_member(json, &metadata, "annotations") {
+        Some(member) if json[member.value.start] == b'{' => scan_members(json, member.value.start)?,
         _ => Vec::new(),
     };
-    Some(Outline { metadata_at, metadata, annotations })
+    Some(MetadataOutline { metadata_start: metadata_at, metadata, annotations })
 }
 
-/// Like [`with_server_fields`], but for bytes that may not be JSON. Also returns what [`scan_meta`]
-/// reads.
-pub fn take_in(
+/// Like [`with_server_fields`], but first validates the JSON. Also returns the result of
+/// [`scan_meta`].
+pub fn validate_with_server_fields(
     json: &[u8],
     resource_version: &str,
     annotation: (&'static str, &str),
-) -> Result<(Vec<u8>, Scanned), Error> {
+) -> Result<(Vec<u8>, MetaSummary), Error> {
     let json = json.trim_ascii();
     if json.first() == Some(&b'{')
         && let Some(found) = Parser::new(json, usize::MAX)?.outline(MAX_DEPTH)?
-        && is_plain(json, &found.metadata)
-        && is_plain(json, &found.annotations)
-        && let Some(out) = spliced(json, &found, resource_version, annotation)
+        && has_canonical_keys(json, &found.metadata)
+        && has_canonical_keys(json, &found.annotations)
+        && let Some(out) = splice_server_fields(json, &found, resource_version, annotation)
     {
-        return Ok((out, Scanned::read(json, &found.metadata)?));
+        return Ok((out, MetaSummary::read(json, &found.metadata)?));
     }
     let out = set_in_object(json, resource_version, annotation)?;
     let scanned = scan_meta(&out)?;
@@ -231,16 +233,16 @@ fn set_in_object(
     Ok(to_go_vec(&object))
 }
 
-/// Whether the keys are sorted and unique, and none has escapes.
-fn is_plain(json: &[u8], members: &[Member]) -> bool {
+/// Returns whether the keys are sorted, unique and free of escapes.
+fn has_canonical_keys(json: &[u8], members: &[Member]) -> bool {
     let key = |member: &Member| &json[member.key.clone()];
     members.is_sorted_by(|a, b| key(a) < key(b))
         && members.iter().all(|member| !key(member).contains(&b'\\'))
 }
 
-fn spliced(
+fn splice_server_fields(
     json: &[u8],
-    Outline { metadata_at, metadata, annotations }: &Outline,
+    MetadataOutline { metadata_start: metadata_at, metadata, annotations }: &MetadataOutline,
     resource_version: &str,
     (key, value): (&'static str, &str),
 ) -> Option<Vec<u8>> {
@@ -248,25 +250,26 @@ fn spliced(
         return None;
     }
     let mut values = Vec::with_capacity(64);
-    write_go_text(resource_version, &mut values);
+    write_go_string(resource_version, &mut values);
     let version_end = values.len();
-    write_go_text(value, &mut values);
+    write_go_string(value, &mut values);
     let (version, value) = values.split_at(version_end);
     let annotation;
-    let annotations_edit = match find(json, metadata, "annotations") {
+    let annotations_edit = match find_member(json, metadata, "annotations") {
         Some(member) if json[member.value.start] == b'{' => {
             let start = member.value.start;
-            set(json, start, annotations, key, [b"", value, b""])
+            set_member(json, start, annotations, key, [b"", value, b""])
         }
         _ => {
             annotation = [b"{\"", key.as_bytes(), b"\":", value].concat();
-            set(json, *metadata_at, metadata, "annotations", [b"", &annotation, b"}"])
+            set_member(json, *metadata_at, metadata, "annotations", [b"", &annotation, b"}"])
         }
     };
     let version = [b"", version, b""];
     let mut edits =
-        [annotations_edit, set(json, *metadata_at, metadata, "resourceVersion", version)];
-    // Two insertions at one place stay in this order: annotations sort before resourceVersion.
+        [annotations_edit, set_member(json, *metadata_at, metadata, "resourceVersion", version)];
+    // The sort is stable, so `annotations` stays before `resourceVersion` if both are inserted at
+    // the same offset.
     edits.sort_by_key(|edit| edit.at.start);
     let n_added: usize = edits.iter().flat_map(Edit::pieces).map(<[u8]>::len).sum();
     let n_removed: usize = edits.iter().map(|edit| edit.at.len()).sum();
@@ -295,16 +298,16 @@ impl<'a> Edit<'a> {
     }
 }
 
-/// The edit that gives `key` of the object at `open` a value: replaces it, or inserts it before the
-/// first greater key.
-fn set<'a>(
+/// Returns an edit that sets `key` in the object starting at `open`. It replaces an existing value
+/// or inserts the member in key order.
+fn set_member<'a>(
     json: &[u8],
     open: usize,
     members: &[Member],
     key: &'a str,
     value: [&'a [u8]; 3],
 ) -> Edit<'a> {
-    if let Some(member) = find(json, members, key) {
+    if let Some(member) = find_member(json, members, key) {
         return Edit { at: member.value.clone(), before: [b""; 4], value, after: b"" };
     }
     let next = members.iter().find(|m| json[m.key.clone()] > *key.as_bytes());
@@ -316,21 +319,21 @@ fn set<'a>(
     Edit { at: at..at, before: [comma, b"\"", key.as_bytes(), b"\":"], value, after }
 }
 
-fn find<'a>(json: &[u8], members: &'a [Member], key: &str) -> Option<&'a Member> {
+fn find_member<'a>(json: &[u8], members: &'a [Member], key: &str) -> Option<&'a Member> {
     members.iter().find(|m| &json[m.key.clone()] == key.as_bytes())
 }
 
-/// The members of the object that opens at `open`, or None where it is no plain object: another
-/// type, an escaped key, keys out of order (one may be there twice), or broken.
-fn members(json: &[u8], open: usize) -> Option<Vec<Member>> {
-    let mut at = opened(json, open)?;
-    // As many as metadata often has.
+/// Returns the members of the object that starts at `open`. Returns `None` if it is not a
+/// well-formed object, a key contains escapes, or the keys are unsorted and could hide a duplicate.
+fn scan_members(json: &[u8], open: usize) -> Option<Vec<Member>> {
+    let mut at = first_member_offset(json, open)?;
+    // Enough for typical metadata.
     let mut out: Vec<Member> = Vec::with_capacity(12);
     if json.get(at) == Some(&b'}') {
         return Some(out);
     }
     loop {
-        let (found, next) = member(json, at)?;
+        let (found, next) = scan_member(json, at)?;
         if out.last().is_some_and(|m| json[m.key.clone()] >= json[found.key.clone()]) {
             return None;
         }
@@ -342,25 +345,25 @@ fn members(json: &[u8], open: usize) -> Option<Vec<Member>> {
     }
 }
 
-/// Where the first member of the object at `open` starts.
-fn opened(json: &[u8], open: usize) -> Option<usize> {
+/// Returns the offset of the first member of the object that starts at `open`.
+fn first_member_offset(json: &[u8], open: usize) -> Option<usize> {
     let at = skip_space(json, open);
     (json.get(at) == Some(&b'{')).then(|| skip_space(json, at + 1))
 }
 
-/// The member that starts at `at`, and where the one behind it does.
-fn member(json: &[u8], at: usize) -> Option<(Member, Option<usize>)> {
-    let (key, start) = key(json, at)?;
+/// Returns the member that starts at `at` and the offset of the next member, if any.
+fn scan_member(json: &[u8], at: usize) -> Option<(Member, Option<usize>)> {
+    let (key, start) = scan_key(json, at)?;
     let end = skip_value(json, start)?;
     let member = Member { key, value: start..end };
-    match behind(json, end)? {
-        Behind::Member(next) => Some((member, Some(next))),
-        Behind::End(_) => Some((member, None)),
+    match after_value(json, end)? {
+        AfterValue::Member(next) => Some((member, Some(next))),
+        AfterValue::End(_) => Some((member, None)),
     }
 }
 
-/// The key (without quotes) of the member that starts at `at`, and where its value starts.
-pub(super) fn key(json: &[u8], at: usize) -> Option<(Range<usize>, usize)> {
+/// Returns the key range (without quotes) and value offset of the member that starts at `at`.
+pub(super) fn scan_key(json: &[u8], at: usize) -> Option<(Range<usize>, usize)> {
     if json.get(at) != Some(&b'"') {
         return None;
     }
@@ -373,17 +376,17 @@ pub(super) fn key(json: &[u8], at: usize) -> Option<(Range<usize>, usize)> {
     (json.get(colon) == Some(&b':')).then(|| (key, skip_space(json, colon + 1)))
 }
 
-/// What follows a value in an object: where the next member starts, or where the object ends.
-enum Behind {
+/// The position after a member's value: the start of the next member or the end of the object.
+enum AfterValue {
     Member(usize),
     End(usize),
 }
 
-fn behind(json: &[u8], value_end: usize) -> Option<Behind> {
+fn after_value(json: &[u8], value_end: usize) -> Option<AfterValue> {
     let at = skip_space(json, value_end);
     match json.get(at)? {
-        b',' => Some(Behind::Member(skip_space(json, at + 1))),
-        b'}' => Some(Behind::End(at + 1)),
+        b',' => Some(AfterValue::Member(skip_space(json, at + 1))),
+        b'}' => Some(AfterValue::End(at + 1)),
         _ => None,
     }
 }
@@ -395,14 +398,14 @@ fn skip_space(json: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// The length of a short string.
-const SHORT: usize = 16;
+/// The number of bytes of a string to scan before switching to `memchr`.
+const SHORT_STRING_BYTES: usize = 16;
 
-/// Past the string that opens at `at`.
+/// Returns the offset just past the string that starts at `at`.
 fn skip_string(json: &[u8], mut at: usize) -> Option<usize> {
     at += 1;
     // For short strings, a plain loop is faster than a vectorised search.
-    for _ in 0..SHORT {
+    for _ in 0..SHORT_STRING_BYTES {
         match json.get(at)? {
             b'"' => return Some(at + 1),
             b'\\' => at += 2,
@@ -418,7 +421,7 @@ fn skip_string(json: &[u8], mut at: usize) -> Option<usize> {
     }
 }
 
-/// Past the value that starts at `at`.
+/// Returns the offset just past the value that starts at `at`.
 fn skip_value(json: &[u8], mut at: usize) -> Option<usize> {
     match json.get(at)? {
         b'"' => return skip_string(json, at),
@@ -459,7 +462,7 @@ mod tests {
 
     #[test]
     fn picks_members() {
-        let wanted: &[&[&str]] = &[&["metadata", "name"], &["metadata", "labels"], &["spec"]];
+        let paths: &[&[&str]] = &[&["metadata", "name"], &["metadata", "labels"], &["spec"]];
         for (json, want) in [
             (
                 r#"{"kind":"}","metadata":{"a":[{}],"labels":{"b":"c"},"name":"n"},"spec":{"x":1}}"#,
@@ -474,7 +477,7 @@ mod tests {
             ("[]", "-"),
         ] {
             let got =
-                pick(json.as_bytes(), wanted).map_or("-".into(), |o| Value::from(o).to_string());
+                pick(json.as_bytes(), paths).map_or("-".into(), |o| Value::from(o).to_string());
             assert_eq!(got, want, "{json}");
         }
     }
@@ -514,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_what_it_cannot_scan() {
+    fn falls_back_to_full_parse() {
         check(
             r#"{"kind":"X"}"#,
             r#"{"kind":"X","metadata":{"annotations":{"kcp.io/cluster":"c1"},"resourceVersion":"7"}}"#,
@@ -532,7 +535,7 @@ mod tests {
     }
 
     #[test]
-    fn takes_the_type_off() {
+    fn strips_type_meta() {
         for (json, want) in [
             (
                 r#"{"aggregationRule":{"kind":1},"apiVersion":"v1","data":{"kind":"}"},"kind":"A","metadata":{}}"#,
@@ -548,7 +551,8 @@ mod tests {
             ("{}", "-"),
             ("[]", "-"),
         ] {
-            let got = untyped(json.as_bytes()).map_or_else(|| b"-".to_vec(), |p| p.concat());
+            let got =
+                without_type_meta(json.as_bytes()).map_or_else(|| b"-".to_vec(), |p| p.concat());
             assert_eq!(String::from_utf8(got).expect("UTF-8"), want, "{json}");
         }
     }
@@ -557,7 +561,7 @@ mod tests {
     fn scans_metadata() {
         let json = br#"{"apiVersion":"v1","kind":"Pod","metadata":{"creationTimestamp":"t","deletionTimestamp":"d","generation":3,"labels":{"b":"2","a":"\u0031"},"managedFields":[{"name":"no"}],"name":"n","namespace":"ns","resourceVersion":"9","uid":"u"},"spec":{"metadata":{}}}"#;
         let scanned = scan_meta(json).expect("scans");
-        assert_eq!(scanned, Scanned::of(&decode(json).expect("parses").object));
+        assert_eq!(scanned, MetaSummary::from_object(&decode(json).expect("parses").object));
         assert_eq!(
             (&*scanned.labels[0].0, &*scanned.labels[0].1, scanned.deleting),
             ("a", "1", true)
@@ -583,7 +587,7 @@ mod tests {
     }
 
     proptest! {
-        /// Splicing is the same as parse, set, write.
+        /// Splicing must give the same result as parsing, setting the fields and re-encoding.
         #[test]
         fn splice_equals_parse(metadata in json_value(), rest in json_value()) {
             let mut object = Object::new();

@@ -1,24 +1,25 @@
-//! Steps over values.
+//! Evaluates JSONPath steps.
 
 use std::cmp::Ordering;
 
 use fp_go::Budget;
 
-use super::parse::{Comparison, Filter, Slice, Step};
+use super::parse::{Comparison, Filter, PathStep, Slice};
 use crate::Value;
 
-/// How many values one step may yield: `..` twice can name each value many times over.
+/// The maximum number of values that one step may yield. Repeated `..` can match each value many
+/// times.
 const RESULTS_MAX: usize = 10_000;
 
-/// Takes each step in turn. None is what Go calls an error.
-pub(super) fn steps<'a>(
+/// Applies the steps in order. Returns `None` if a limit is exceeded or Go would return an error.
+pub(super) fn apply_steps<'a>(
     mut values: Vec<&'a Value>,
-    steps: &'a [Step],
+    steps: &'a [PathStep],
     budget: &Budget,
 ) -> Option<Vec<&'a Value>> {
     for step in steps {
-        budget.take(1 + values.len() as u64).ok()?;
-        values = take(&values, step, budget)?;
+        budget.charge(1 + values.len() as u64).ok()?;
+        values = apply_step(&values, step, budget)?;
         if values.len() > RESULTS_MAX {
             return None;
         }
@@ -26,27 +27,31 @@ pub(super) fn steps<'a>(
     Some(values)
 }
 
-fn take<'a>(values: &[&'a Value], step: &'a Step, budget: &Budget) -> Option<Vec<&'a Value>> {
+fn apply_step<'a>(
+    values: &[&'a Value],
+    step: &'a PathStep,
+    budget: &Budget,
+) -> Option<Vec<&'a Value>> {
     let mut out = Vec::new();
     match step {
-        Step::Field(name) => out.extend(values.iter().filter_map(|v| v.get(name))),
-        Step::Wildcard => values.iter().for_each(|v| out.extend(children(v))),
-        Step::Descend => {
+        PathStep::Field(name) => out.extend(values.iter().filter_map(|v| v.get(name))),
+        PathStep::Wildcard => values.iter().for_each(|v| out.extend(children(v))),
+        PathStep::Descend => {
             for value in values {
                 descend(value, &mut out, budget)?;
             }
         }
-        Step::Slice(slice) => {
+        PathStep::Slice(slice) => {
             for value in values.iter().filter(|v| !v.is_null()) {
-                out.extend(slice.of(value.as_array()?)?);
+                out.extend(slice.select(value.as_array()?)?);
             }
         }
-        Step::Union(items) => {
+        PathStep::Union(items) => {
             for item in items {
-                out.extend(steps(values.to_vec(), item, budget)?);
+                out.extend(apply_steps(values.to_vec(), item, budget)?);
             }
         }
-        Step::Filter(filter) => {
+        PathStep::Filter(filter) => {
             for value in values {
                 for item in value.as_array()? {
                     if filter.passes(item, budget)? {
@@ -55,7 +60,7 @@ fn take<'a>(values: &[&'a Value], step: &'a Step, budget: &Budget) -> Option<Vec
                 }
             }
         }
-        Step::Literal(value) => out.extend(values.iter().map(|_| value)),
+        PathStep::Literal(value) => out.extend(values.iter().map(|_| value)),
     }
     Some(out)
 }
@@ -68,10 +73,10 @@ fn children(value: &Value) -> Vec<&Value> {
     }
 }
 
-/// A value and all containers below it, each before its own.
+/// Collects all non-empty containers in `value`, including itself, in pre-order.
 fn descend<'a>(value: &'a Value, out: &mut Vec<&'a Value>, budget: &Budget) -> Option<()> {
     let children = children(value);
-    budget.take(1 + children.len() as u64).ok()?;
+    budget.charge(1 + children.len() as u64).ok()?;
     if children.is_empty() {
         return Some(());
     }
@@ -83,7 +88,7 @@ fn descend<'a>(value: &'a Value, out: &mut Vec<&'a Value>, budget: &Budget) -> O
 }
 
 impl Slice {
-    fn of<'a>(&self, items: &'a [Value]) -> Option<Vec<&'a Value>> {
+    fn select<'a>(&self, items: &'a [Value]) -> Option<Vec<&'a Value>> {
         let len = i64::try_from(items.len()).ok()?;
         let from_end = |at: i64| if at < 0 { at.saturating_add(len) } else { at };
         let from = from_end(self.from.unwrap_or(0));
@@ -103,11 +108,11 @@ impl Slice {
 
 impl Filter {
     fn passes(&self, item: &Value, budget: &Budget) -> Option<bool> {
-        let lefts = steps(vec![item], &self.left, budget);
+        let lefts = apply_steps(vec![item], &self.left, budget);
         let Some((comparison, right)) = &self.comparison else {
             return Some(lefts.is_some_and(|l| !l.is_empty()));
         };
-        match (lefts?.as_slice(), steps(vec![item], right, budget)?.as_slice()) {
+        match (lefts?.as_slice(), apply_steps(vec![item], right, budget)?.as_slice()) {
             ([], _) | (_, []) => Some(false),
             ([left], [right]) => compare(left, right, *comparison),
             _ => None,
@@ -115,7 +120,7 @@ impl Filter {
     }
 }
 
-/// Compares values of one type; None where Go cannot.
+/// Compares two values of the same type. Returns `None` if Go cannot compare them.
 fn compare(left: &Value, right: &Value, comparison: Comparison) -> Option<bool> {
     let order = match (left, right) {
         (Value::String(a), Value::String(b)) => a.cmp(b),

@@ -1,30 +1,30 @@
-//! Text to steps.
+//! Parses a JSONPath expression into steps.
 
 use crate::Value;
 
-/// How deep filters and unions may stand within each other.
+/// The maximum nesting depth of filters and unions.
 const NESTING_MAX: usize = 8;
 
-pub(super) fn steps(text: &str) -> Result<Vec<Step>, Error> {
-    action(text, 0).map_err(Error)
+pub(super) fn steps(text: &str) -> Result<Vec<PathStep>, Error> {
+    parse_action(text, 0).map_err(Error)
 }
 
-fn action(text: &str, nesting: usize) -> Result<Vec<Step>, String> {
+fn parse_action(text: &str, nesting: usize) -> Result<Vec<PathStep>, String> {
     if nesting > NESTING_MAX {
-        return Err("path is nested too deep".into());
+        return Err("path is nested too deeply".into());
     }
     let mut out = Vec::new();
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
         rest = if let Some(inside) = rest.strip_prefix("[?(") {
-            filter(inside, nesting, &mut out)?
+            parse_filter(inside, nesting, &mut out)?
         } else if let Some(after) = rest.strip_prefix("..") {
-            if out.last() == Some(&Step::Descend) {
+            if out.last() == Some(&PathStep::Descend) {
                 return Err("invalid multiple recursive descent".into());
             }
-            out.push(Step::Descend);
+            out.push(PathStep::Descend);
             if after.starts_with(|c: char| c == '_' || c.is_alphanumeric()) {
-                field(after, &mut out)
+                parse_field(after, &mut out)
             } else {
                 after
             }
@@ -32,12 +32,12 @@ fn action(text: &str, nesting: usize) -> Result<Vec<Step>, String> {
             match c {
                 ' ' | '@' | '$' => &rest[1..],
                 '\r' | '\n' => return Err("unclosed action".into()),
-                '[' => bracket(&rest[1..], nesting, &mut out)?,
-                '"' | '\'' => quoted(rest, c, &mut out)?,
-                '.' => field(&rest[1..], &mut out),
-                '+' | '-' => number(rest, &mut out)?,
-                _ if c.is_numeric() => number(rest, &mut out)?,
-                _ if c == '_' || c.is_alphabetic() => identifier(rest, &mut out)?,
+                '[' => parse_bracket(&rest[1..], nesting, &mut out)?,
+                '"' | '\'' => parse_quoted(rest, c, &mut out)?,
+                '.' => parse_field(&rest[1..], &mut out),
+                '+' | '-' => parse_number(rest, &mut out)?,
+                _ if c.is_numeric() => parse_number(rest, &mut out)?,
+                _ if c == '_' || c.is_alphabetic() => parse_identifier(rest, &mut out)?,
                 _ => {
                     return Err(format!(
                         "unrecognized character in action: U+{:04X} '{c}'",
@@ -54,9 +54,9 @@ fn is_terminator(c: char) -> bool {
     " \t\r\n.,[]$@{}".contains(c)
 }
 
-/// A field's name after its dot; a backslash takes the next character as it is. `.` alone is the
-/// value itself.
-fn field<'a>(text: &'a str, out: &mut Vec<Step>) -> &'a str {
+/// Parses the field name after a dot. A backslash escapes the next character. A lone `.` selects
+/// the current value.
+fn parse_field<'a>(text: &'a str, out: &mut Vec<PathStep>) -> &'a str {
     let mut name = String::new();
     let mut chars = text.char_indices();
     let mut end = text.len();
@@ -72,23 +72,23 @@ fn field<'a>(text: &'a str, out: &mut Vec<Step>) -> &'a str {
     }
     match name.as_str() {
         "" => {}
-        "*" => out.push(Step::Wildcard),
-        _ => out.push(Step::Field(name)),
+        "*" => out.push(PathStep::Wildcard),
+        _ => out.push(PathStep::Field(name)),
     }
     &text[end..]
 }
 
-fn identifier<'a>(text: &'a str, out: &mut Vec<Step>) -> Result<&'a str, String> {
+fn parse_identifier<'a>(text: &'a str, out: &mut Vec<PathStep>) -> Result<&'a str, String> {
     let end = text.find(is_terminator).unwrap_or(text.len());
     match &text[..end] {
-        "true" => out.push(Step::Literal(true.into())),
-        "false" => out.push(Step::Literal(false.into())),
+        "true" => out.push(PathStep::Literal(true.into())),
+        "false" => out.push(PathStep::Literal(false.into())),
         name => return Err(format!("unrecognized identifier {name}")),
     }
     Ok(&text[end..])
 }
 
-fn number<'a>(text: &'a str, out: &mut Vec<Step>) -> Result<&'a str, String> {
+fn parse_number<'a>(text: &'a str, out: &mut Vec<PathStep>) -> Result<&'a str, String> {
     let body = text.strip_prefix(['+', '-']).unwrap_or(text);
     let digits = body.find(|c: char| c != '.' && !c.is_ascii_digit()).unwrap_or(body.len());
     let end = text.len() - body.len() + digits;
@@ -97,12 +97,16 @@ fn number<'a>(text: &'a str, out: &mut Vec<Step>) -> Result<&'a str, String> {
         Ok(int) => Some(Value::from(int)),
         Err(_) => number.parse().ok().and_then(serde_json::Number::from_f64).map(Value::Number),
     };
-    out.push(Step::Literal(value.ok_or_else(|| format!("cannot parse number {number}"))?));
+    out.push(PathStep::Literal(value.ok_or_else(|| format!("cannot parse number {number}"))?));
     Ok(&text[end..])
 }
 
-/// A text in quotes, from its opening one.
-fn quoted<'a>(text: &'a str, quote: char, out: &mut Vec<Step>) -> Result<&'a str, String> {
+/// Parses a quoted string, starting at the opening quote.
+fn parse_quoted<'a>(
+    text: &'a str,
+    quote: char,
+    out: &mut Vec<PathStep>,
+) -> Result<&'a str, String> {
     let mut value = String::new();
     let mut chars = text.char_indices().skip(1);
     while let Some((at, c)) = chars.next() {
@@ -121,7 +125,7 @@ fn quoted<'a>(text: &'a str, quote: char, out: &mut Vec<Step>) -> Result<&'a str
                 }
             },
             _ if c == quote => {
-                out.push(Step::Literal(value.into()));
+                out.push(PathStep::Literal(value.into()));
                 return Ok(&text[at + 1..]);
             }
             _ => value.push(c),
@@ -130,8 +134,13 @@ fn quoted<'a>(text: &'a str, quote: char, out: &mut Vec<Step>) -> Result<&'a str
     Err("unterminated quoted string".into())
 }
 
-/// What stands in brackets: `*`, an index, a slice, a key in quotes, or several of them.
-fn bracket<'a>(text: &'a str, nesting: usize, out: &mut Vec<Step>) -> Result<&'a str, String> {
+/// Parses the contents of brackets: `*`, an index, a slice, a quoted key, or a comma-separated list
+/// of these.
+fn parse_bracket<'a>(
+    text: &'a str,
+    nesting: usize,
+    out: &mut Vec<PathStep>,
+) -> Result<&'a str, String> {
     let end = text
         .find([']', '\n'])
         .filter(|at| text.as_bytes()[*at] == b']')
@@ -140,19 +149,19 @@ fn bracket<'a>(text: &'a str, nesting: usize, out: &mut Vec<Step>) -> Result<&'a
     if inside.contains(',') {
         let items = inside
             .split(',')
-            .map(|item| action(&format!("[{}]", item.trim_matches(' ')), nesting + 1));
-        out.push(Step::Union(items.collect::<Result<_, _>>()?));
+            .map(|item| parse_action(&format!("[{}]", item.trim_matches(' ')), nesting + 1));
+        out.push(PathStep::Union(items.collect::<Result<_, _>>()?));
     } else if let Some(key) =
         inside.strip_prefix('\'').and_then(|k| k.strip_suffix('\'')).filter(|k| !k.contains('\''))
     {
-        out.extend(action(&format!(".{key}"), nesting + 1)?);
+        out.extend(parse_action(&format!(".{key}"), nesting + 1)?);
     } else {
-        out.push(Step::Slice(slice(if inside == "*" { ":" } else { inside })?));
+        out.push(PathStep::Slice(parse_slice(if inside == "*" { ":" } else { inside })?));
     }
     Ok(rest)
 }
 
-fn slice(text: &str) -> Result<Slice, String> {
+fn parse_slice(text: &str) -> Result<Slice, String> {
     let invalid = || format!("invalid array index {text}");
     let parts: Vec<&str> = text.split(':').collect();
     let number = |part: Option<&&str>| match part {
@@ -167,8 +176,12 @@ fn slice(text: &str) -> Result<Slice, String> {
     Ok(Slice { from, to, is_single: parts.len() == 1, step })
 }
 
-/// A filter, from past its `[?(`; the text after its `)]` is returned.
-fn filter<'a>(text: &'a str, nesting: usize, out: &mut Vec<Step>) -> Result<&'a str, String> {
+/// Parses a filter, starting after `[?(`. Returns the text after the closing `)]`.
+fn parse_filter<'a>(
+    text: &'a str,
+    nesting: usize,
+    out: &mut Vec<PathStep>,
+) -> Result<&'a str, String> {
     let mut quote = None;
     let mut previous = ' ';
     let mut end = None;
@@ -206,31 +219,31 @@ fn filter<'a>(text: &'a str, nesting: usize, out: &mut Vec<Step>) -> Result<&'a 
                 _ => return Err(format!("unrecognized filter operator {operator}")),
             };
             Filter {
-                left: action(left, nesting + 1)?,
-                comparison: Some((comparison, action(right, nesting + 1)?)),
+                left: parse_action(left, nesting + 1)?,
+                comparison: Some((comparison, parse_action(right, nesting + 1)?)),
             }
         }
-        _ => Filter { left: action(inside, nesting + 1)?, comparison: None },
+        _ => Filter { left: parse_action(inside, nesting + 1)?, comparison: None },
     };
-    out.push(Step::Filter(filter));
+    out.push(PathStep::Filter(filter));
     Ok(rest)
 }
 
-/// Why text is no path.
+/// A JSONPath syntax error.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub String);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Step {
+pub(super) enum PathStep {
     Field(String),
     Wildcard,
-    /// `..`
+    /// Recursive descent (`..`).
     Descend,
     Slice(Slice),
-    Union(Vec<Vec<Step>>),
+    Union(Vec<Vec<PathStep>>),
     Filter(Filter),
-    /// A constant, on a filter's right side.
+    /// A constant on the right-hand side of a filter.
     Literal(Value),
 }
 
@@ -238,15 +251,15 @@ pub(super) enum Step {
 pub(super) struct Slice {
     pub(super) from: Option<i64>,
     pub(super) to: Option<i64>,
-    /// `[n]`: one item.
+    /// Whether this is a single index (`[n]`) rather than a range.
     pub(super) is_single: bool,
     pub(super) step: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Filter {
-    pub(super) left: Vec<Step>,
-    pub(super) comparison: Option<(Comparison, Vec<Step>)>,
+    pub(super) left: Vec<PathStep>,
+    pub(super) comparison: Option<(Comparison, Vec<PathStep>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

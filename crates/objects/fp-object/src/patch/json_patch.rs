@@ -1,14 +1,18 @@
-//! JSON patch (RFC 6902), with the habits of `evanphx/json-patch` v4 that clients may lean on:
-//! `replace` also adds a member, `copy` and `test` take an absent member for null, indices may be
-//! negative, an absent `value` is null, and what stands before a path's first slash is ignored.
+//! JSON patch (RFC 6902), including the quirks of `evanphx/json-patch` v4 that clients may rely on:
+//!
+//! - `replace` adds a missing member.
+//! - `copy` and `test` treat a missing member as null.
+//! - Indices may be negative.
+//! - A missing `value` is null.
+//! - Text before the first slash of a path is ignored.
 
 use fp_go::Budget;
 
-use super::{COPIED_BYTES_MAX, Error, OPERATIONS_MAX, Patched};
+use super::{COPIED_BYTES_MAX, Error, OPERATIONS_MAX, PatchedObject};
 use crate::{Object, Value, json};
 
-/// Applies a JSON patch, all of it or nothing.
-pub fn json_patch(object: Object, body: &[u8]) -> Result<Patched, Error> {
+/// Applies a JSON patch atomically.
+pub fn json_patch(object: Object, body: &[u8]) -> Result<PatchedObject, Error> {
     let malformed = |e: String| Error::Malformed(format!("error decoding patch: {e}"));
     let (patch, duplicates) = json::decode_value(body).map_err(|e| malformed(e.to_string()))?;
     let operations = match patch {
@@ -24,22 +28,22 @@ pub fn json_patch(object: Object, body: &[u8]) -> Result<Patched, Error> {
     if operations.len() > OPERATIONS_MAX {
         return Err(Error::TooManyOperations(operations.len()));
     }
-    let mut strict: Vec<String> =
+    let mut strict_errors: Vec<String> =
         duplicates.into_iter().map(|e| format!("json patch {e}")).collect();
     let mut doc = Value::Object(object);
     let mut copied_bytes = 0;
     let budget = Budget::default();
     for (at, operation) in operations.into_iter().enumerate() {
-        let operation = Operation::read(operation, at, &mut strict).map_err(malformed)?;
+        let operation = Operation::parse(operation, at, &mut strict_errors).map_err(malformed)?;
         let applied = operation.apply(&mut doc, &mut copied_bytes, &budget);
-        if budget.is_spent() {
-            let why = "the patch takes too much work: send it in parts";
-            return Err(Error::Malformed(why.into()));
+        if budget.is_exhausted() {
+            let reason = "the patch is too expensive to apply: split it into smaller patches";
+            return Err(Error::Malformed(reason.into()));
         }
         applied.map_err(Error::Rejected)?;
     }
     match doc {
-        Value::Object(object) => Ok(Patched { object, strict }),
+        Value::Object(object) => Ok(PatchedObject { object, strict_errors }),
         other => Err(Error::NotObject {
             patched: json::to_go_string(&other),
             detail: format!(
@@ -51,16 +55,16 @@ pub fn json_patch(object: Object, body: &[u8]) -> Result<Patched, Error> {
 }
 
 struct Operation {
-    /// `unknown` when absent.
+    /// Defaults to `unknown`.
     op: String,
     path: Option<String>,
     from: Option<String>,
-    /// Absent is null.
+    /// Defaults to null.
     value: Value,
 }
 
 impl Operation {
-    fn read(operation: Value, at: usize, strict: &mut Vec<String>) -> Result<Self, String> {
+    fn parse(operation: Value, at: usize, strict_errors: &mut Vec<String>) -> Result<Self, String> {
         let mut members = match operation {
             Value::Object(members) => members,
             Value::Null => Object::new(),
@@ -83,7 +87,7 @@ impl Operation {
         };
         let (op, path, from) = (text("op")?, text("path")?, text("from")?);
         let value = members.remove("value").unwrap_or(Value::Null);
-        strict.extend(
+        strict_errors.extend(
             members.keys().map(|k| {
                 format!("json patch unknown field {}", fp_go::quote(&format!("[{at}].{k}")))
             }),
@@ -108,15 +112,15 @@ impl Operation {
             "replace" => self.replace(doc, value),
             "move" => {
                 let value = remove_at(op, doc, self.from()?, budget)?;
-                // Its depth is measured each time.
-                take(budget, json::length(&value))?;
+                // Every move traverses the value to check its depth.
+                charge(budget, json::encoded_len(&value))?;
                 check_depth(self.path()?, &value)?;
                 add_at(op, doc, self.path()?, value, budget)
             }
             "copy" => {
                 let value = get_at(op, doc, self.from()?)?;
                 check_depth(self.path()?, value)?;
-                *copied_bytes += json::length(value);
+                *copied_bytes += json::encoded_len(value);
                 if *copied_bytes > COPIED_BYTES_MAX {
                     return Err(format!(
                         "Unable to complete the copy, the accumulated size increase of copy is {copied_bytes}, exceeding the limit {COPIED_BYTES_MAX}"
@@ -154,7 +158,7 @@ impl Operation {
         let (parent, key) = parent_at(&self.op, doc, path)?;
         match parent {
             Value::Object(map) => drop(map.insert(key, value)),
-            _ => *item(parent, &key).map_err(|e| at_path(&self.op, path, &e))? = value,
+            _ => *item(parent, &key).map_err(|e| path_error(&self.op, path, &e))? = value,
         }
         Ok(())
     }
@@ -170,18 +174,18 @@ impl Operation {
     }
 }
 
-/// Operations put values into each other; the document stays as deep as a body may be.
+/// Checks that inserting `value` at `path` keeps the document within [`json::MAX_DEPTH`].
 fn check_depth(path: &str, value: &Value) -> Result<(), String> {
     let levels = path.bytes().filter(|b| *b == b'/').count() + json::depth(value);
     if levels <= json::MAX_DEPTH { Ok(()) } else { Err(json::Error::TooDeep.to_string()) }
 }
 
-/// Pays for moving the items of a list, or for reading a value.
-fn take(budget: &Budget, n_steps: usize) -> Result<(), String> {
-    budget.take(n_steps as u64).map_err(|spent| spent.to_string())
+/// Charges the budget for shifting list items or traversing a value.
+fn charge(budget: &Budget, n_steps: usize) -> Result<(), String> {
+    budget.charge(n_steps as u64).map_err(|error| error.to_string())
 }
 
-fn at_path(op: &str, path: &str, error: &str) -> String {
+fn path_error(op: &str, path: &str, error: &str) -> String {
     format!("error in {op} for path: '{path}': {error}")
 }
 
@@ -190,7 +194,7 @@ fn parent_at<'a>(
     doc: &'a mut Value,
     path: &str,
 ) -> Result<(&'a mut Value, String), String> {
-    find(doc, path).ok_or_else(|| {
+    find_parent(doc, path).ok_or_else(|| {
         format!("{op} operation does not apply: doc is missing path: {path}: missing value")
     })
 }
@@ -203,31 +207,34 @@ fn add_at(
     budget: &Budget,
 ) -> Result<(), String> {
     let (parent, key) = parent_at(op, doc, path)?;
-    add(parent, &key, value, budget).map_err(|e| at_path(op, path, &e))
+    add(parent, &key, value, budget).map_err(|e| path_error(op, path, &e))
 }
 
 fn remove_at(op: &str, doc: &mut Value, path: &str, budget: &Budget) -> Result<Value, String> {
     let (parent, key) = parent_at(op, doc, path)?;
-    remove(parent, &key, budget).map_err(|e| at_path(op, path, &e))
+    remove(parent, &key, budget).map_err(|e| path_error(op, path, &e))
 }
 
-/// The value at a path; an absent member reads as null.
+/// Returns the value at `path`, treating a missing member as null.
 fn get_at<'a>(op: &str, doc: &'a mut Value, path: &str) -> Result<&'a Value, String> {
     match parent_at(op, doc, path)? {
         (Value::Object(map), key) => Ok(map.get(&key).unwrap_or(&Value::Null)),
-        (parent, key) => item(parent, &key).map(|v| &*v).map_err(|e| at_path(op, path, &e)),
+        (parent, key) => item(parent, &key).map(|v| &*v).map_err(|e| path_error(op, path, &e)),
     }
 }
 
-/// The container that a path leads into and the last key; None where the way is not there.
-fn find<'a>(doc: &'a mut Value, path: &str) -> Option<(&'a mut Value, String)> {
+/// Returns the parent container of `path` and the final key, or `None` if the parent does not
+/// exist.
+fn find_parent<'a>(doc: &'a mut Value, path: &str) -> Option<(&'a mut Value, String)> {
     let (_, steps) = path.split_once('/')?;
-    let (way, last) = steps.rsplit_once('/').map_or((None, steps), |(way, last)| (Some(way), last));
-    let mut at = doc;
-    for step in way.into_iter().flat_map(|w| w.split('/')) {
-        at = child(at, &unescape(step))?;
+    let (parent_path, last) = steps
+        .rsplit_once('/')
+        .map_or((None, steps), |(parent_path, last)| (Some(parent_path), last));
+    let mut current = doc;
+    for step in parent_path.into_iter().flat_map(|w| w.split('/')) {
+        current = child(current, &unescape(step))?;
     }
-    (at.is_object() || at.is_array()).then(|| (at, unescape(last)))
+    (current.is_object() || current.is_array()).then(|| (current, unescape(last)))
 }
 
 fn child<'a>(parent: &'a mut Value, key: &str) -> Option<&'a mut Value> {
@@ -246,9 +253,9 @@ fn add(parent: &mut Value, key: &str, value: Value, budget: &Budget) -> Result<(
         Value::Array(items) => {
             let index = parse_index(key)
                 .map_err(|e| format!("value was not a proper array index: '{key}': {e}"))?;
-            // Negative indices count from past the end here.
-            let at = in_bounds(index, items.len() + 1)?;
-            take(budget, items.len() - at)?;
+            // For `add`, an index of -1 appends.
+            let at = resolve_index(index, items.len() + 1)?;
+            charge(budget, items.len() - at)?;
             items.insert(at, value);
         }
         _ => return Err("invalid state detected".into()),
@@ -262,18 +269,18 @@ fn remove(parent: &mut Value, key: &str, budget: &Budget) -> Result<Value, Strin
             .remove(key)
             .ok_or_else(|| format!("Unable to remove nonexistent key: {key}: missing value")),
         Value::Array(items) => {
-            let at = in_bounds(parse_index(key)?, items.len())?;
-            take(budget, items.len() - at)?;
+            let at = resolve_index(parse_index(key)?, items.len())?;
+            charge(budget, items.len() - at)?;
             Ok(items.remove(at))
         }
         _ => Err("invalid state detected".into()),
     }
 }
 
-/// The item of a list.
+/// Returns the list item whose index is `key`.
 fn item<'a>(list: &'a mut Value, key: &str) -> Result<&'a mut Value, String> {
     let items = list.as_array_mut().ok_or("invalid state detected")?;
-    let at = in_bounds(parse_index(key)?, items.len())?;
+    let at = resolve_index(parse_index(key)?, items.len())?;
     Ok(&mut items[at])
 }
 
@@ -281,14 +288,14 @@ fn parse_index(key: &str) -> Result<i64, String> {
     key.parse().map_err(|_| format!("strconv.Atoi: parsing {}: invalid syntax", fp_go::quote(key)))
 }
 
-fn in_bounds(index: i64, len: usize) -> Result<usize, String> {
+fn resolve_index(index: i64, len: usize) -> Result<usize, String> {
     let positive = if index < 0 { index.saturating_add(len as i64) } else { index };
     let at = usize::try_from(positive).ok().filter(|at| *at < len);
     at.ok_or_else(|| format!("Unable to access invalid index: {index}: invalid index referenced"))
 }
 
 fn unescape(step: &str) -> String {
-    // One pass, as `~01` is `~1`.
+    // Unescape in a single pass, so that `~01` becomes `~1` rather than `/`.
     let mut out = String::with_capacity(step.len());
     let mut rest = step;
     while let Some(at) = rest.find('~') {
@@ -309,17 +316,17 @@ fn unescape(step: &str) -> String {
 mod tests {
     use super::*;
 
-    fn show(object: &str, patch: &str) -> String {
+    fn patch_to_string(object: &str, patch: &str) -> String {
         let object = json::decode(object.as_bytes()).expect("an object").object;
         match json_patch(object, patch.as_bytes()) {
-            Ok(p) => [vec![json::to_string(&p.object)], p.strict].concat().join(" "),
+            Ok(p) => [vec![json::to_string(&p.object)], p.strict_errors].concat().join(" "),
             Err(Error::Rejected(e)) => format!("rejected: {e}"),
             Err(e) => e.to_string(),
         }
     }
 
     #[test]
-    fn applies() {
+    fn applies_operations() {
         let doc = r#"{"a":[1,2],"b":{"c":"d","n":null},"x/y":{"~":0}}"#;
         for (patch, want) in [
             (r#"[]"#, doc),
@@ -368,12 +375,12 @@ mod tests {
             (r#"[{"op":"test","path":"/b/n"}]"#, doc),
             (r#"[{"op":"remove","path":"ignored/b"}]"#, r#"{"a":[1,2],"x/y":{"~":0}}"#),
         ] {
-            assert_eq!(show(doc, patch), want, "{patch}");
+            assert_eq!(patch_to_string(doc, patch), want, "{patch}");
         }
     }
 
     #[test]
-    fn refuses() {
+    fn rejects_invalid_patches() {
         let doc = r#"{"a":[1,2],"b":{"c":"d","n":null}}"#;
         for (patch, want) in [
             (
@@ -437,31 +444,31 @@ mod tests {
             ),
             ("[", "error decoding patch: unexpected end of JSON input"),
         ] {
-            assert_eq!(show(doc, patch), want, "{patch}");
+            assert_eq!(patch_to_string(doc, patch), want, "{patch}");
         }
-        let strict = r#"[{"op":"test","op":"remove","path":"/a","foo":1}]"#;
+        let strict_errors = r#"[{"op":"test","op":"remove","path":"/a","foo":1}]"#;
         assert_eq!(
-            show(doc, strict),
+            patch_to_string(doc, strict_errors),
             r#"{"b":{"c":"d","n":null}} json patch duplicate field "[0].op" json patch unknown field "[0].foo""#
         );
     }
 
     #[test]
-    fn limits() {
+    fn enforces_limits() {
         let many =
             format!("[{}]", vec![r#"{"op":"test","path":"/x"}"#; OPERATIONS_MAX + 1].join(","));
         assert_eq!(
-            show("{}", &many),
+            patch_to_string("{}", &many),
             "The allowed maximum operations in a JSON patch is 10000, got 10001"
         );
         let doubling: Vec<&str> = vec![r#"{"op":"copy","from":"/a","path":"/a/-"}"#; 40];
-        let got = show(r#"{"a":["xxxxxxxx"]}"#, &format!("[{}]", doubling.join(",")));
+        let got = patch_to_string(r#"{"a":["xxxxxxxx"]}"#, &format!("[{}]", doubling.join(",")));
         assert!(got.starts_with("rejected: Unable to complete the copy"), "{got:.200}");
         let list = format!(r#"{{"a":[{}1]}}"#, "1,".repeat(200_000));
-        let turns = vec![r#"{"op":"move","from":"/a/0","path":"/a/-"}"#; 5_000];
+        let rotations = vec![r#"{"op":"move","from":"/a/0","path":"/a/-"}"#; 5_000];
         assert_eq!(
-            show(&list, &format!("[{}]", turns.join(","))),
-            "the patch takes too much work: send it in parts"
+            patch_to_string(&list, &format!("[{}]", rotations.join(","))),
+            "the patch is too expensive to apply: split it into smaller patches"
         );
     }
 }

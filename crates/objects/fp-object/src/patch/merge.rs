@@ -1,13 +1,14 @@
-//! JSON merge patch (RFC 7386), as `evanphx/json-patch` v4 applies it.
+//! JSON merge patch (RFC 7386), compatible with `evanphx/json-patch` v4.
 
-use super::{Error, Patched, decode_object};
+use super::{Error, PatchedObject, decode_object};
 use crate::{Object, Value};
 
-/// Applies a merge patch: null removes, objects merge, all else replaces.
-pub fn merge_patch(mut object: Object, body: &[u8]) -> Result<Patched, Error> {
+/// Applies a merge patch. Nulls remove members, objects are merged, and other values replace the
+/// original.
+pub fn merge_patch(mut object: Object, body: &[u8]) -> Result<PatchedObject, Error> {
     let patch = decode_object(body)?;
     merge(&mut object, patch.object);
-    Ok(Patched { object, strict: patch.strict })
+    Ok(PatchedObject { object, strict_errors: patch.strict_errors })
 }
 
 fn merge(target: &mut Object, patch: Object) {
@@ -17,8 +18,9 @@ fn merge(target: &mut Object, patch: Object) {
                 target.remove(&key);
             }
             (Some(Value::Object(map)), Value::Object(patch)) => merge(map, std::mem::take(patch)),
-            // An object that something else replaces keeps the nulls of its successor.
-            (Some(slot @ Value::Object(_)), _) => *slot = value,
+            // When a non-object replaces an object, evanphx does not prune the nulls inside the new
+            // value.
+            (Some(existing @ Value::Object(_)), _) => *existing = value,
             _ => {
                 prune_nulls(&mut value);
                 target.insert(key, value);
@@ -27,7 +29,8 @@ fn merge(target: &mut Object, patch: Object) {
     }
 }
 
-/// Drops null members of objects, also within lists; null items of lists stay.
+/// Recursively removes null members from objects, including objects in lists. Keeps null list
+/// items.
 fn prune_nulls(value: &mut Value) {
     match value {
         Value::Object(map) => {
@@ -44,7 +47,7 @@ mod tests {
     use super::*;
     use crate::json;
 
-    /// Cases of RFC 7386 and what evanphx adds.
+    /// Covers the examples from RFC 7386 and the evanphx quirks.
     #[test]
     fn merges() {
         for (object, patch, want) in [
@@ -71,7 +74,7 @@ mod tests {
         ] {
             let object = json::decode(object.as_bytes()).expect("an object").object;
             let got = match merge_patch(object, patch.as_bytes()) {
-                Ok(p) => [vec![json::to_string(&p.object)], p.strict].concat().join(" "),
+                Ok(p) => [vec![json::to_string(&p.object)], p.strict_errors].concat().join(" "),
                 Err(e) => e.to_string(),
             };
             assert_eq!(got, want, "{patch}");

@@ -1,13 +1,13 @@
-//! Strategic merge patch (`apimachinery/pkg/util/strategicpatch`), applied on the server's side.
+//! Applies strategic merge patches (`apimachinery/pkg/util/strategicpatch`).
 //!
-//! A message descriptor, or the shape of a custom object, says which lists merge and by which key.
-//! Where Go would stop at data that no struct describes (the values of a map, raw JSON), objects
-//! merge and lists are replaced.
+//! A message descriptor, or a custom resource's [`PatchSchema`], determines which lists are merged
+//! and by which key. Go fails on data that no struct describes, such as map values and raw JSON.
+//! For such data, we merge objects and replace lists.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::{Error, Patched, decode_object};
-use crate::proto::{Field, Kind, Label, Message};
+use super::{Error, PatchedObject, decode_object};
+use crate::proto::{Field, FieldType, Label, Message};
 use crate::{Object, Value, json};
 
 const DIRECTIVE: &str = "$patch";
@@ -19,19 +19,20 @@ const BAD_ORDER: &str = "invalid patch format of setElementOrder list";
 const BAD_PRIMITIVE_LIST: &str = "invalid patch format of primitive list";
 const BAD_RETAIN_KEYS: &str = "invalid patch format of retainKeys";
 
-/// How the lists in a part of a custom object merge: what its schema tells.
+/// The list merge rules for part of a custom resource, derived from its schema.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Shape {
-    /// Of a list: its items merge by this member, or by value when it is empty.
+pub struct PatchSchema {
+    /// The member by which list items are merged. An empty key merges by value, and `None` replaces
+    /// the list.
     pub merge_key: Option<Box<str>>,
-    /// The members of an object, or of each item of a list, that have lists in them.
-    pub members: BTreeMap<Box<str>, Shape>,
-    /// Every other member.
-    pub others: Option<Box<Shape>>,
+    /// The rules for members that contain mergeable lists. For a list, these apply to each item.
+    pub members: BTreeMap<Box<str>, PatchSchema>,
+    /// The rules for all other members (`additionalProperties`).
+    pub additional: Option<Box<PatchSchema>>,
 }
 
-impl Shape {
-    /// There is no list to merge in it.
+impl PatchSchema {
+    /// Returns `true` if there are no mergeable lists.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -42,45 +43,45 @@ pub fn strategic_merge_patch(
     object: Object,
     body: &[u8],
     message: &'static Message,
-) -> Result<Patched, Error> {
+) -> Result<PatchedObject, Error> {
     apply(object, body, Schema::Message(message))
 }
 
-/// Applies a strategic merge patch to a custom object, whose metadata `meta` describes.
+/// Applies a strategic merge patch to a custom resource. `meta` is the descriptor of its metadata.
 pub fn strategic_merge_custom(
     object: Object,
     body: &[u8],
     meta: &'static Message,
-    shape: &Shape,
-) -> Result<Patched, Error> {
-    apply(object, body, Schema::Custom(meta, shape))
+    patch_schema: &PatchSchema,
+) -> Result<PatchedObject, Error> {
+    apply(object, body, Schema::CustomRoot(meta, patch_schema))
 }
 
-fn apply(object: Object, body: &[u8], schema: Schema<'_>) -> Result<Patched, Error> {
+fn apply(object: Object, body: &[u8], schema: Schema<'_>) -> Result<PatchedObject, Error> {
     let patch = decode_object(body)?;
     let object = merge_map(object, patch.object, schema)?;
-    Ok(Patched { object, strict: patch.strict })
+    Ok(PatchedObject { object, strict_errors: patch.strict_errors })
 }
 
 fn malformed(message: impl Into<String>) -> Error {
     Error::Malformed(message.into())
 }
 
-/// What describes a value.
+/// The type information available for a value.
 #[derive(Clone, Copy)]
 enum Schema<'a> {
     Message(&'static Message),
-    /// A custom object: its metadata, and the rest.
-    Custom(&'static Message, &'a Shape),
-    Shape(&'a Shape),
-    /// A map: every member is of this kind.
-    MapOf(Kind),
-    /// Nothing does.
+    /// The root of a custom resource, with descriptions of its metadata and its other fields.
+    CustomRoot(&'static Message, &'a PatchSchema),
+    CustomField(&'a PatchSchema),
+    /// A map whose values all have this type.
+    MapOf(FieldType),
+    /// No type information.
     Opaque,
 }
 
-/// A member's description and how it merges.
-struct Lookup<'a> {
+/// The schema and merge strategy of a member.
+struct MemberStrategy<'a> {
     schema: Schema<'a>,
     merge_key: &'a str,
     is_merged: bool,
@@ -88,17 +89,22 @@ struct Lookup<'a> {
 }
 
 impl<'a> Schema<'a> {
-    fn of(kind: Kind) -> Self {
-        if let Kind::Message(message) = kind { Self::Message(message) } else { Self::Opaque }
+    fn of(kind: FieldType) -> Self {
+        if let FieldType::Message(message) = kind { Self::Message(message) } else { Self::Opaque }
     }
 
-    fn lookup(self, key: &str) -> Result<Lookup<'a>, Error> {
-        let plain = |schema| Lookup { schema, merge_key: "", is_merged: false, is_replaced: false };
+    fn lookup(self, key: &str) -> Result<MemberStrategy<'a>, Error> {
+        let plain =
+            |schema| MemberStrategy { schema, merge_key: "", is_merged: false, is_replaced: false };
         let message = match self {
             Self::Message(message) => message,
             Self::MapOf(kind) => return Ok(plain(Self::of(kind))),
-            Self::Custom(meta, _) if key == "metadata" => return Ok(plain(Self::Message(meta))),
-            Self::Custom(_, shape) | Self::Shape(shape) => return Ok(shape.lookup(key)),
+            Self::CustomRoot(meta, _) if key == "metadata" => {
+                return Ok(plain(Self::Message(meta)));
+            }
+            Self::CustomRoot(_, patch_schema) | Self::CustomField(patch_schema) => {
+                return Ok(patch_schema.lookup(key));
+            }
             Self::Opaque => return Ok(plain(Self::Opaque)),
         };
         let field = find_field(message, key).ok_or_else(|| {
@@ -109,7 +115,7 @@ impl<'a> Schema<'a> {
             ))
         })?;
         let has = |strategy: &str| field.patch_strategy.split(',').any(|s| s == strategy);
-        Ok(Lookup {
+        Ok(MemberStrategy {
             schema: if field.label == Label::Map {
                 Self::MapOf(field.kind)
             } else {
@@ -122,12 +128,12 @@ impl<'a> Schema<'a> {
     }
 }
 
-impl Shape {
-    fn lookup(&self, key: &str) -> Lookup<'_> {
-        let shape = self.members.get(key).or(self.others.as_deref());
-        let merge_key = shape.and_then(|s| s.merge_key.as_deref());
-        Lookup {
-            schema: shape.map_or(Schema::Opaque, Schema::Shape),
+impl PatchSchema {
+    fn lookup(&self, key: &str) -> MemberStrategy<'_> {
+        let patch_schema = self.members.get(key).or(self.additional.as_deref());
+        let merge_key = patch_schema.and_then(|s| s.merge_key.as_deref());
+        MemberStrategy {
+            schema: patch_schema.map_or(Schema::Opaque, Schema::CustomField),
             merge_key: merge_key.unwrap_or(""),
             is_merged: merge_key.is_some(),
             is_replaced: false,
@@ -135,10 +141,10 @@ impl Shape {
     }
 }
 
-/// The field of a JSON name, embedded messages included.
+/// Finds a field by its JSON name, also searching embedded messages.
 fn find_field(message: &'static Message, key: &str) -> Option<&'static Field> {
     message.fields.iter().find_map(|field| match field.kind {
-        Kind::Message(inner) if field.json.is_empty() => find_field(inner, key),
+        FieldType::Message(inner) if field.json.is_empty() => find_field(inner, key),
         _ => (field.json == key).then_some(field),
     })
 }
@@ -146,7 +152,7 @@ fn find_field(message: &'static Message, key: &str) -> Option<&'static Field> {
 fn merge_map(mut original: Object, mut patch: Object, schema: Schema<'_>) -> Result<Object, Error> {
     if let Some(directive) = patch.remove(DIRECTIVE) {
         return match directive.as_str() {
-            Some("replace") => Ok(clean_map(patch)),
+            Some("replace") => Ok(sanitize_map(patch)),
             Some("delete") => Ok(Object::new()),
             _ => Err(unknown_patch_type(&directive, &patch)),
         };
@@ -162,28 +168,28 @@ fn merge_map(mut original: Object, mut patch: Object, schema: Schema<'_>) -> Res
             original.remove(&key);
             continue;
         }
-        let Some(slot) = original.get_mut(&key) else {
-            if !is_delete_list && let Some(value) = clean(value) {
+        let Some(existing) = original.get_mut(&key) else {
+            if !is_delete_list && let Some(value) = sanitize(value) {
                 original.insert(key, value);
             }
             continue;
         };
-        match (std::mem::take(slot), value) {
+        match (std::mem::take(existing), value) {
             (Value::Object(old), Value::Object(patch)) => {
                 let lookup = schema.lookup(&key)?;
-                *slot = Value::Object(if lookup.is_replaced {
-                    clean_map(patch)
+                *existing = Value::Object(if lookup.is_replaced {
+                    sanitize_map(patch)
                 } else {
                     merge_map(old, patch, lookup.schema)?
                 });
             }
             (Value::Array(old), Value::Array(patch)) => {
-                *slot =
+                *existing =
                     Value::Array(merge_list(old, patch, &schema.lookup(&key)?, is_delete_list)?);
             }
-            (old, _) if is_delete_list => *slot = old,
-            (_, value) => match clean(value) {
-                Some(value) => *slot = value,
+            (old, _) if is_delete_list => *existing = old,
+            (_, value) => match sanitize(value) {
+                Some(value) => *existing = value,
                 None => drop(original.remove(&key)),
             },
         }
@@ -196,7 +202,7 @@ fn unknown_patch_type(directive: &Value, map: &Object) -> Error {
     malformed(format!("unknown patch type: {directive} in map: {}", json::to_string(map)))
 }
 
-/// The list that `<prefix>/<list>` speaks of; None for another key.
+/// Extracts the list name from a `<prefix>/<list>` key. Returns `None` if the key lacks the prefix.
 fn directive_key<'a>(key: &'a str, prefix: &str, error: &str) -> Result<Option<&'a str>, Error> {
     match key.strip_prefix(prefix) {
         None => Ok(None),
@@ -204,7 +210,7 @@ fn directive_key<'a>(key: &'a str, prefix: &str, error: &str) -> Result<Option<&
     }
 }
 
-/// `$retainKeys`: drops the members of the original that it does not name.
+/// Applies `$retainKeys` by removing all unlisted members from `original`.
 fn retain_keys(original: &mut Object, patch: &mut Object) -> Result<(), Error> {
     let Some(keys) = patch.remove(RETAIN_KEYS) else { return Ok(()) };
     let keys = keys.as_array().ok_or_else(|| malformed(BAD_RETAIN_KEYS))?;
@@ -217,8 +223,8 @@ fn retain_keys(original: &mut Object, patch: &mut Object) -> Result<(), Error> {
     Ok(())
 }
 
-/// `$setElementOrder/<list>`: merges the list that it speaks of, then orders it. Takes both from
-/// the patch.
+/// Applies each `$setElementOrder/<list>` directive by merging and then ordering the list. Removes
+/// both the directive and the list from `patch`.
 fn merge_ordered_lists(
     original: &mut Object,
     patch: &mut Object,
@@ -227,27 +233,29 @@ fn merge_ordered_lists(
     let directives: Vec<String> =
         patch.keys().filter(|k| k.starts_with(ORDER_PREFIX)).cloned().collect();
     for directive in directives {
-        let order = array(patch.remove(&directive).unwrap_or(Value::Null))?;
+        let order = into_array(patch.remove(&directive).unwrap_or(Value::Null))?;
         let Some(key) = directive_key(&directive, ORDER_PREFIX, BAD_ORDER)? else { continue };
         let lookup = schema.lookup(key)?;
-        let patch_list = patch.remove(key).map(array).transpose()?;
+        let patch_list = patch.remove(key).map(into_array).transpose()?;
         check_order(patch_list.as_deref().unwrap_or_default(), &order, lookup.merge_key)?;
-        let old_list = original.remove(key).map(array).transpose()?;
-        let Ids(old_order) = Ids::of(old_list.as_deref().unwrap_or_default(), lookup.merge_key)?;
+        let old_list = original.remove(key).map(into_array).transpose()?;
+        let ItemPositions(old_order) =
+            ItemPositions::of(old_list.as_deref().unwrap_or_default(), lookup.merge_key)?;
         let merged = match (old_list, patch_list) {
             (None, None) => continue,
             (Some(old), None) => old,
-            (None, Some(patch)) => patch.into_iter().filter_map(clean).collect(),
+            (None, Some(patch)) => patch.into_iter().filter_map(sanitize).collect(),
             (Some(old), Some(patch)) => merge_list(old, patch, &lookup, false)?,
         };
-        let order = Ids::of(&order, lookup.merge_key)?;
-        let ordered = order_list(merged, &order, &Ids(old_order), lookup.merge_key)?;
+        let order = ItemPositions::of(&order, lookup.merge_key)?;
+        let ordered = order_list(merged, &order, &ItemPositions(old_order), lookup.merge_key)?;
         original.insert(key.to_owned(), Value::Array(ordered));
     }
     Ok(())
 }
 
-/// The patch's items must stand in `$setElementOrder`, in its order; items to delete do not count.
+/// Checks that the patch items appear in `$setElementOrder` in the same order. Ignores items with a
+/// `$patch` directive.
 fn check_order(patch: &[Value], order: &[Value], merge_key: &str) -> Result<(), Error> {
     if patch.is_empty() || order.is_empty() {
         return Ok(());
@@ -275,11 +283,11 @@ fn check_order(patch: &[Value], order: &[Value], merge_key: &str) -> Result<(), 
 fn merge_list(
     old: Vec<Value>,
     patch: Vec<Value>,
-    lookup: &Lookup<'_>,
+    lookup: &MemberStrategy<'_>,
     is_delete_list: bool,
 ) -> Result<Vec<Value>, Error> {
     if !lookup.is_merged && !is_delete_list {
-        return Ok(patch.into_iter().filter_map(clean).collect());
+        return Ok(patch.into_iter().filter_map(sanitize).collect());
     }
     if old.is_empty() && patch.is_empty() {
         return Ok(old);
@@ -287,11 +295,14 @@ fn merge_list(
     let merge_key = lookup.merge_key;
     if !all_maps(&old, &patch)? {
         if is_delete_list {
-            let gone: HashSet<String> = patch.iter().map(json::to_string).collect();
-            return Ok(old.into_iter().filter(|v| !gone.contains(&json::to_string(v))).collect());
+            let deleted: HashSet<String> = patch.iter().map(json::to_string).collect();
+            return Ok(old
+                .into_iter()
+                .filter(|v| !deleted.contains(&json::to_string(v)))
+                .collect());
         }
         let mut seen = HashSet::new();
-        let (old_ids, patch_ids) = (Ids::of(&old, "")?, Ids::of(&patch, "")?);
+        let (old_ids, patch_ids) = (ItemPositions::of(&old, "")?, ItemPositions::of(&patch, "")?);
         let both = old.into_iter().chain(patch);
         let merged = both.filter(|v| seen.insert(json::to_string(v))).collect();
         return order_list(merged, &patch_ids, &old_ids, "");
@@ -299,42 +310,43 @@ fn merge_list(
     if merge_key.is_empty() {
         return Err(malformed("cannot merge lists without merge key for struct"));
     }
-    let (mut merged, patch) = take_directives(old, patch, merge_key)?;
-    let (old_ids, patch_ids) = (Ids::of(&merged, merge_key)?, Ids::of(&patch, merge_key)?);
-    let mut places = old_ids.0.clone();
+    let (mut merged, patch) = apply_list_directives(old, patch, merge_key)?;
+    let (old_ids, patch_ids) =
+        (ItemPositions::of(&merged, merge_key)?, ItemPositions::of(&patch, merge_key)?);
+    let mut positions = old_ids.0.clone();
     for item in patch {
-        match places.get(&id(&item, merge_key)?) {
-            Some(at) => {
+        match positions.get(&id(&item, merge_key)?) {
+            Some(index) => {
                 let (Value::Object(old), Value::Object(patch)) =
-                    (std::mem::take(&mut merged[*at]), item)
+                    (std::mem::take(&mut merged[*index]), item)
                 else {
                     return Err(malformed("expected a map"));
                 };
-                merged[*at] = Value::Object(merge_map(old, patch, lookup.schema)?);
+                merged[*index] = Value::Object(merge_map(old, patch, lookup.schema)?);
             }
             None => {
-                places.insert(id(&item, merge_key)?, merged.len());
-                merged.extend(clean(item));
+                positions.insert(id(&item, merge_key)?, merged.len());
+                merged.extend(sanitize(item));
             }
         }
     }
     order_list(merged, &patch_ids, &old_ids, merge_key)
 }
 
-/// Carries out the `$patch` of a list's items: deletes what they name, or with `replace` all of the
-/// old list. Returns the old items left and the patch's plain items.
-fn take_directives(
+/// Applies the `$patch` directives in a list. `delete` removes the matching item and `replace`
+/// discards the old list. Returns the resulting list and the patch items that still need merging.
+fn apply_list_directives(
     mut old: Vec<Value>,
     patch: Vec<Value>,
     merge_key: &str,
 ) -> Result<(Vec<Value>, Vec<Value>), Error> {
     let mut plain = Vec::with_capacity(patch.len());
-    let mut gone = HashSet::new();
+    let mut deleted = HashSet::new();
     let mut is_replaced = false;
     for item in patch {
         match item.get(DIRECTIVE) {
             None => plain.push(item),
-            Some(Value::String(d)) if d == "delete" => drop(gone.insert(id(&item, merge_key)?)),
+            Some(Value::String(d)) if d == "delete" => drop(deleted.insert(id(&item, merge_key)?)),
             Some(Value::String(d)) if d == "replace" => is_replaced = true,
             Some(Value::String(d)) if d == "merge" => {
                 return Err(malformed("merging lists cannot yet be specified in the patch"));
@@ -345,18 +357,19 @@ fn take_directives(
         }
     }
     if is_replaced {
-        // The patch's items become the list, and merge with nothing.
+        // The patch items become the new list, so there is nothing left to merge.
         return Ok((plain, Vec::new()));
     }
-    if !gone.is_empty() {
-        let is_gone =
-            |item: &Value| item.get(merge_key).is_some_and(|v| gone.contains(&json::to_string(v)));
-        old.retain(|item| !is_gone(item));
+    if !deleted.is_empty() {
+        let is_deleted = |item: &Value| {
+            item.get(merge_key).is_some_and(|v| deleted.contains(&json::to_string(v)))
+        };
+        old.retain(|item| !is_deleted(item));
     }
     Ok((old, plain))
 }
 
-/// Whether the items are maps; mixed lists and lists of lists are refused.
+/// Returns whether all items are maps. Rejects mixed lists and lists of lists.
 fn all_maps(old: &[Value], patch: &[Value]) -> Result<bool, Error> {
     let mut kinds = old.iter().chain(patch).map(json::type_name);
     let first = kinds.next().unwrap_or("null");
@@ -370,14 +383,15 @@ fn all_maps(old: &[Value], patch: &[Value]) -> Result<bool, Error> {
     Ok(first == "object")
 }
 
-/// Items' identities (the merge key's value, or the whole scalar) and where each stands first.
-struct Ids(HashMap<String, usize>);
+/// Maps each item's identity (its merge key value, or the scalar itself) to the index of its first
+/// occurrence.
+struct ItemPositions(HashMap<String, usize>);
 
-impl Ids {
+impl ItemPositions {
     fn of(items: &[Value], merge_key: &str) -> Result<Self, Error> {
         let mut out = HashMap::with_capacity(items.len());
-        for (at, item) in items.iter().enumerate() {
-            out.entry(id(item, merge_key)?).or_insert(at);
+        for (index, item) in items.iter().enumerate() {
+            out.entry(id(item, merge_key)?).or_insert(index);
         }
         Ok(Self(out))
     }
@@ -396,33 +410,33 @@ fn id(item: &Value, merge_key: &str) -> Result<String, Error> {
     })
 }
 
-/// Orders a merged list: items of `order` by it, the others as they stood; an item that only the
-/// server has comes before the first item that stood behind it.
+/// Sorts a merged list according to `order`. Server-only items keep their relative order, and each
+/// is placed before the first item that followed it in the old list.
 fn order_list(
     merged: Vec<Value>,
-    order: &Ids,
-    old: &Ids,
+    order: &ItemPositions,
+    old: &ItemPositions,
     merge_key: &str,
 ) -> Result<Vec<Value>, Error> {
     let mut ordered = Vec::new();
     let mut server_only = Vec::new();
     for item in merged {
         let id = id(&item, merge_key)?;
-        let old_at = old.0.get(&id).copied();
+        let old_index = old.0.get(&id).copied();
         match order.0.get(&id) {
-            Some(at) => ordered.push((*at, old_at, item)),
-            None => server_only.push((old_at, item)),
+            Some(index) => ordered.push((*index, old_index, item)),
+            None => server_only.push((old_index, item)),
         }
     }
-    ordered.sort_by_key(|(at, _, _)| *at);
-    server_only.sort_by_key(|(old_at, _)| old_at.unwrap_or(usize::MAX));
+    ordered.sort_by_key(|(index, _, _)| *index);
+    server_only.sort_by_key(|(old_index, _)| old_index.unwrap_or(usize::MAX));
     let mut out = Vec::with_capacity(ordered.len() + server_only.len());
     let mut server_only = server_only.into_iter().peekable();
-    for (_, right_at, right) in ordered {
-        let stood_before = |(left_at, _): &(Option<usize>, Value)| {
-            left_at.zip(right_at).is_some_and(|(l, r)| l < r)
+    for (_, right_index, right) in ordered {
+        let came_before = |(left_index, _): &(Option<usize>, Value)| {
+            left_index.zip(right_index).is_some_and(|(l, r)| l < r)
         };
-        while let Some((_, left)) = server_only.next_if(stood_before) {
+        while let Some((_, left)) = server_only.next_if(came_before) {
             out.push(left);
         }
         out.push(right);
@@ -431,27 +445,27 @@ fn order_list(
     Ok(out)
 }
 
-/// A patch's value where the original has none: without nulls and directives; None for a value that
-/// is itself a directive.
-fn clean(value: Value) -> Option<Value> {
+/// Strips nulls and directives from a patch value that has nothing to merge with. Returns `None` if
+/// the value is itself a directive.
+fn sanitize(value: Value) -> Option<Value> {
     match value {
         Value::Object(map) if map.contains_key(DIRECTIVE) => None,
-        Value::Object(map) => Some(Value::Object(clean_map(map))),
-        Value::Array(items) => Some(Value::Array(items.into_iter().filter_map(clean).collect())),
+        Value::Object(map) => Some(Value::Object(sanitize_map(map))),
+        Value::Array(items) => Some(Value::Array(items.into_iter().filter_map(sanitize).collect())),
         scalar => Some(scalar),
     }
 }
 
-fn clean_map(map: Object) -> Object {
+fn sanitize_map(map: Object) -> Object {
     let is_directive =
         |k: &str| k == RETAIN_KEYS || k.starts_with(DELETE_PREFIX) || k.starts_with(ORDER_PREFIX);
     map.into_iter()
         .filter(|(k, v)| !v.is_null() && !is_directive(k))
-        .filter_map(|(k, v)| Some((k, clean(v)?)))
+        .filter_map(|(k, v)| Some((k, sanitize(v)?)))
         .collect()
 }
 
-fn array(value: Value) -> Result<Vec<Value>, Error> {
+fn into_array(value: Value) -> Result<Vec<Value>, Error> {
     match value {
         Value::Array(items) => Ok(items),
         other => Err(malformed(format!(
@@ -467,7 +481,7 @@ mod tests {
 
     const fn field(
         json: &'static str,
-        kind: Kind,
+        kind: FieldType,
         label: Label,
         strategy: &'static str,
         key: &'static str,
@@ -488,53 +502,58 @@ mod tests {
         name: "test.Item",
         type_meta: false,
         fields: &[
-            field("name", Kind::String, Label::Plain, "", ""),
-            field("value", Kind::String, Label::Plain, "", ""),
-            field("ports", Kind::Message(&PORT), Label::Repeated, "merge", "port"),
-            field("env", Kind::String, Label::Map, "", ""),
+            field("name", FieldType::String, Label::Plain, "", ""),
+            field("value", FieldType::String, Label::Plain, "", ""),
+            field("ports", FieldType::Message(&PORT), Label::Repeated, "merge", "port"),
+            field("env", FieldType::String, Label::Map, "", ""),
         ],
     };
     static PORT: Message = Message {
         name: "test.Port",
         type_meta: false,
-        fields: &[field("port", Kind::Int32, Label::Plain, "", "")],
+        fields: &[field("port", FieldType::Int32, Label::Plain, "", "")],
     };
     static INLINE: Message = Message {
         name: "test.Inline",
         type_meta: false,
-        fields: &[field("inner", Kind::Message(&ITEM), Label::Pointer, "", "")],
+        fields: &[field("inner", FieldType::Message(&ITEM), Label::Pointer, "", "")],
     };
     static SPEC: Message = Message {
         name: "test.Spec",
         type_meta: false,
         fields: &[
-            field("items", Kind::Message(&ITEM), Label::Repeated, "merge,retainKeys", "name"),
-            field("tags", Kind::String, Label::Repeated, "merge", ""),
-            field("atomic", Kind::Message(&ITEM), Label::Repeated, "", ""),
-            field("labels", Kind::String, Label::Map, "", ""),
-            field("byName", Kind::Message(&ITEM), Label::Map, "", ""),
-            field("whole", Kind::Message(&ITEM), Label::Plain, "replace", ""),
-            field("item", Kind::Message(&ITEM), Label::Plain, "retainKeys", ""),
-            field("", Kind::Message(&INLINE), Label::Plain, "", ""),
-            field("raw", Kind::RawExtension, Label::Plain, "", ""),
+            field("items", FieldType::Message(&ITEM), Label::Repeated, "merge,retainKeys", "name"),
+            field("tags", FieldType::String, Label::Repeated, "merge", ""),
+            field("atomic", FieldType::Message(&ITEM), Label::Repeated, "", ""),
+            field("labels", FieldType::String, Label::Map, "", ""),
+            field("byName", FieldType::Message(&ITEM), Label::Map, "", ""),
+            field("whole", FieldType::Message(&ITEM), Label::Plain, "replace", ""),
+            field("item", FieldType::Message(&ITEM), Label::Plain, "retainKeys", ""),
+            field("", FieldType::Message(&INLINE), Label::Plain, "", ""),
+            field("raw", FieldType::RawExtension, Label::Plain, "", ""),
         ],
     };
 
     #[test]
-    fn a_custom_object_merges_by_its_shape() {
-        let list = |key: &str| Shape { merge_key: Some(key.into()), ..Shape::default() };
-        let object = |members: Vec<(&str, Shape)>| Shape {
-            members: members.into_iter().map(|(name, shape)| (name.into(), shape)).collect(),
-            ..Shape::default()
+    fn merges_custom_resource_by_schema() {
+        let list =
+            |key: &str| PatchSchema { merge_key: Some(key.into()), ..PatchSchema::default() };
+        let object = |members: Vec<(&str, PatchSchema)>| PatchSchema {
+            members: members
+                .into_iter()
+                .map(|(name, patch_schema)| (name.into(), patch_schema))
+                .collect(),
+            ..PatchSchema::default()
         };
         let containers =
-            Shape { members: BTreeMap::from([("env".into(), list("name"))]), ..list("name") };
-        let by_name = Shape { others: Some(Box::new(list(""))), ..Shape::default() };
-        let shape =
+            PatchSchema { members: BTreeMap::from([("env".into(), list("name"))]), ..list("name") };
+        let by_name =
+            PatchSchema { additional: Some(Box::new(list(""))), ..PatchSchema::default() };
+        let patch_schema =
             object(vec![("spec", object(vec![("containers", containers), ("byName", by_name)]))]);
         let check = |before: &str, patch: &str, want: &str| {
             let decoded = json::decode(before.as_bytes()).expect("an object").object;
-            let patched = strategic_merge_custom(decoded, patch.as_bytes(), &SPEC, &shape);
+            let patched = strategic_merge_custom(decoded, patch.as_bytes(), &SPEC, &patch_schema);
             let got = patched.map_or_else(|e| e.to_string(), |p| json::to_string(&p.object));
             assert_eq!(got, want, "{before} + {patch}");
         };
@@ -549,7 +568,7 @@ mod tests {
             r#"{"spec":{"containers":[{"$patch":"delete","name":"a"}],"byName":{"k":["r"]},"args":["s"]}}"#,
             r#"{"spec":{"args":["s"],"byName":{"k":["r","p"]},"containers":[{"name":"b"}]}}"#,
         );
-        // Metadata merges as the built-in message says.
+        // Metadata is merged according to the built-in descriptor.
         check(
             r#"{"metadata":{"tags":["a"],"atomic":[{"name":"x"}]}}"#,
             r#"{"metadata":{"tags":["b"],"atomic":[]}}"#,
@@ -672,7 +691,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses() {
+    fn rejects_invalid_patches() {
         check(
             "{}",
             "[]",

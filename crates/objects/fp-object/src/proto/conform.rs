@@ -1,37 +1,37 @@
-//! JSON to the JSON that Go would print after decoding it into the type.
+//! Normalizes JSON as if it had been decoded into its Go type and encoded again.
 
-use super::scalar::{self, At, go_type};
-use super::{DEPTH_MAX, Error, Field, Kind, Label, Message};
+use super::scalar::{self, ValuePath, go_type};
+use super::{DEPTH_MAX, Error, Field, FieldType, Label, Message};
 use crate::{Object, Value};
 
-/// What a field holds while its message is put together.
-pub enum Slot {
+/// The value of a field while its message is being assembled.
+pub enum FieldValue {
     Absent,
     Value {
         value: Value,
         zero: bool,
     },
-    /// An embedded message, whose members are already in place.
+    /// An embedded message whose members have already been written to the output.
     Inline {
         zero: bool,
     },
 }
 
-impl Slot {
+impl FieldValue {
     pub fn new(value: Value, zero: bool) -> Self {
         Self::Value { value, zero }
     }
 
-    /// The zero value of a kind, as JSON prints it.
-    pub fn zero(kind: Kind) -> Self {
+    /// Returns the JSON zero value of a field type.
+    pub fn zero(kind: FieldType) -> Self {
         let value = match kind {
-            Kind::Bool | Kind::SchemaOrBool(_) => false.into(),
-            Kind::Int32 | Kind::Int64 | Kind::Double => 0.into(),
-            Kind::String => "".into(),
-            Kind::Quantity => "0".into(),
-            Kind::Message(message) => {
+            FieldType::Bool | FieldType::SchemaOrBool(_) => false.into(),
+            FieldType::Int32 | FieldType::Int64 | FieldType::Double => 0.into(),
+            FieldType::String => "".into(),
+            FieldType::Quantity => "0".into(),
+            FieldType::Message(message) => {
                 let mut object = Object::new();
-                finish(message, Vec::new(), &mut object);
+                insert_fields(message, Vec::new(), &mut object);
                 object.into()
             }
             _ => Value::Null,
@@ -44,34 +44,40 @@ impl Slot {
     }
 }
 
-/// Puts the slots of a message (none: all absent) into `out` as Go's JSON has them; true when every
-/// field is zero.
-pub fn finish(message: &'static Message, slots: Vec<Slot>, out: &mut Object) -> bool {
+/// Inserts a message's fields into `out`, applying Go's `omitempty` and zero-value rules. Fields
+/// missing from `field_values` are treated as absent. Returns `true` if every field is zero.
+pub fn insert_fields(
+    message: &'static Message,
+    field_values: Vec<FieldValue>,
+    out: &mut Object,
+) -> bool {
     let mut all_zero = true;
-    let mut slots = slots.into_iter();
+    let mut field_values = field_values.into_iter();
     for field in message.fields {
-        let slot = match (slots.next().unwrap_or(Slot::Absent), field) {
-            (Slot::Absent, Field { omit_empty: true, json, .. }) if !json.is_empty() => continue,
-            (Slot::Absent, Field { json: "", kind: Kind::Message(inline), .. }) => {
-                finish(inline, Vec::new(), out);
+        let field_value = match (field_values.next().unwrap_or(FieldValue::Absent), field) {
+            (FieldValue::Absent, Field { omit_empty: true, json, .. }) if !json.is_empty() => {
                 continue;
             }
-            (Slot::Absent, Field { label: Label::Plain, .. }) => Slot::zero(field.kind),
-            (Slot::Absent, _) => Slot::new(Value::Null, true),
-            (slot, _) => slot,
+            (FieldValue::Absent, Field { json: "", kind: FieldType::Message(inline), .. }) => {
+                insert_fields(inline, Vec::new(), out);
+                continue;
+            }
+            (FieldValue::Absent, Field { label: Label::Plain, .. }) => FieldValue::zero(field.kind),
+            (FieldValue::Absent, _) => FieldValue::new(Value::Null, true),
+            (field_value, _) => field_value,
         };
-        let (value, zero) = match slot {
-            Slot::Inline { zero } => {
+        let (value, zero) = match field_value {
+            FieldValue::Inline { zero } => {
                 all_zero &= zero;
                 continue;
             }
-            // A pointer to a zero value is not a zero pointer.
-            Slot::Value { value, .. } if field.label != Label::Plain => {
+            // Pointers, lists and maps are only zero when they are nil.
+            FieldValue::Value { value, .. } if field.label != Label::Plain => {
                 let zero = value.is_null();
                 (value, zero)
             }
-            Slot::Value { value, zero } => (value, zero),
-            Slot::Absent => unreachable!("filled just above"),
+            FieldValue::Value { value, zero } => (value, zero),
+            FieldValue::Absent => unreachable!("absent fields are replaced above"),
         };
         all_zero &= zero;
         if !(field.omit_empty && (zero || is_empty(field, &value))) {
@@ -81,56 +87,61 @@ pub fn finish(message: &'static Message, slots: Vec<Slot>, out: &mut Object) -> 
     all_zero
 }
 
-/// `omitempty` leaves an empty list or map out, though it is not nil.
+/// Returns whether the value is an empty list or map, which `omitempty` omits even though it is not
+/// nil.
 fn is_empty(field: &Field, value: &Value) -> bool {
     match (field.label, value) {
         (Label::Pointer, _) => false,
-        (Label::Plain, Value::Array(list)) => field.kind == Kind::Strings && list.is_empty(),
+        (Label::Plain, Value::Array(list)) => field.kind == FieldType::Strings && list.is_empty(),
         (_, Value::Array(list)) => list.is_empty(),
         (Label::Map, Value::Object(map)) => map.is_empty(),
         _ => false,
     }
 }
 
-/// What decoding `object` into the Go type of `message` and printing it gives: values in their
-/// printed form, zero values left out or printed as the type's tags say, unknown members dropped
-/// and their paths added to `unknown` (`spec.a[0].b`, as the strict decoder names them).
+/// Normalizes `object` as a round trip through the Go type of `message` would.
+///
+/// Values are converted to canonical form, and zero values are omitted or added according to the
+/// struct tags. Unknown members are dropped, and their paths are appended to `unknown` in the
+/// strict decoder's format (`spec.a[0].b`).
 ///
 /// # Errors
-/// A member of another type than the Go field has, in the words of `encoding/json`.
+/// Fails with the `encoding/json` message if a member does not match the type of its Go field.
 pub fn conform(
     message: &'static Message,
     object: &Object,
     unknown: &mut Vec<String>,
 ) -> Result<Object, Error> {
     let mut out = Object::new();
-    let mut pass = Pass { unknown, depth: 0 };
-    pass.message(message, object, &At::Root, &mut out)?;
-    pass.note_unknown(message, object, &At::Root);
+    let mut pass = Normalizer { unknown, depth: 0 };
+    pass.message(message, object, &ValuePath::Root, &mut out)?;
+    pass.record_unknown(message, object, &ValuePath::Root);
     Ok(out)
 }
 
-/// A member of an object. In a small one all keys are compared, most of them only by their length:
-/// a message has many fields, of which an object has few.
+/// Looks up a member. Small objects are searched linearly, because most lookups miss and most keys
+/// can be ruled out by their length alone.
 fn member<'a>(object: &'a Object, key: &str) -> Option<&'a Value> {
-    const FEW: usize = 8;
+    const LINEAR_SEARCH_MAX: usize = 8;
     match object.len() {
-        0..=FEW => object.iter().find_map(|(name, value)| (name == key).then_some(value)),
+        0..=LINEAR_SEARCH_MAX => {
+            object.iter().find_map(|(name, value)| (name == key).then_some(value))
+        }
         _ => object.get(key),
     }
 }
 
-struct Pass<'a> {
+struct Normalizer<'a> {
     unknown: &'a mut Vec<String>,
     depth: usize,
 }
 
-impl Pass<'_> {
+impl Normalizer<'_> {
     fn message(
         &mut self,
         message: &'static Message,
         object: &Object,
-        at: &At<'_>,
+        path: &ValuePath<'_>,
         out: &mut Object,
     ) -> Result<bool, Error> {
         if self.depth > DEPTH_MAX {
@@ -143,144 +154,177 @@ impl Pass<'_> {
                     None | Some(Value::Null) => {}
                     Some(Value::String(text)) if text.is_empty() => {}
                     Some(text @ Value::String(_)) => drop(out.insert(key.into(), text.clone())),
-                    Some(other) => return Err(at.type_error(other, "string")),
+                    Some(other) => return Err(path.type_error(other, "string")),
                 }
             }
         }
-        let mut slots = Vec::with_capacity(message.fields.len());
+        let mut field_values = Vec::with_capacity(message.fields.len());
         for field in message.fields {
-            let at = At::Field(at, message, field);
-            if let (Kind::Message(inline), "") = (field.kind, field.json) {
-                let zero = self.message(inline, object, &at, out)?;
-                slots.push(Slot::Inline { zero });
+            let path = ValuePath::Field(path, message, field);
+            if let (FieldType::Message(inline), "") = (field.kind, field.json) {
+                let zero = self.message(inline, object, &path, out)?;
+                field_values.push(FieldValue::Inline { zero });
                 continue;
             }
-            slots.push(match member(object, field.json) {
-                None | Some(Value::Null) => Slot::Absent,
-                Some(value) => self.field(field, value, &at)?,
+            field_values.push(match member(object, field.json) {
+                None | Some(Value::Null) => FieldValue::Absent,
+                Some(value) => self.field(field, value, &path)?,
             });
         }
         self.depth -= 1;
-        Ok(finish(message, slots, out))
+        Ok(insert_fields(message, field_values, out))
     }
 
-    fn note_unknown(&mut self, message: &'static Message, object: &Object, at: &At<'_>) {
+    fn record_unknown(&mut self, message: &'static Message, object: &Object, path: &ValuePath<'_>) {
         for key in object.keys() {
             let is_type = message.type_meta && (key == "kind" || key == "apiVersion");
             if !is_type && message.field(key).is_none() {
-                self.unknown.push(At::Key(at, key).path());
+                self.unknown.push(ValuePath::Key(path, key).dotted());
             }
         }
     }
 
-    fn field(&mut self, field: &'static Field, value: &Value, at: &At<'_>) -> Result<Slot, Error> {
-        let wrong = || at.type_error(value, go_type(field.kind, field.label));
+    fn field(
+        &mut self,
+        field: &'static Field,
+        value: &Value,
+        path: &ValuePath<'_>,
+    ) -> Result<FieldValue, Error> {
+        let type_error = || path.type_error(value, go_type(field.kind, field.label));
         match field.label {
-            Label::Plain | Label::Pointer => self.value(field.kind, value, at),
+            Label::Plain | Label::Pointer => self.value(field.kind, value, path),
             Label::Repeated => {
                 let mut list = Vec::new();
-                for (index, item) in value.as_array().ok_or_else(wrong)?.iter().enumerate() {
-                    list.push(self.item(field.kind, item, &At::Index(at, index))?);
+                for (index, item) in value.as_array().ok_or_else(type_error)?.iter().enumerate() {
+                    list.push(self.item(field.kind, item, &ValuePath::Index(path, index))?);
                 }
-                Ok(Slot::new(list.into(), false))
+                Ok(FieldValue::new(list.into(), false))
             }
             Label::Map => {
                 let mut map = Object::new();
-                for (key, item) in value.as_object().ok_or_else(wrong)? {
-                    map.insert(key.clone(), self.item(field.kind, item, &At::Key(at, key))?);
+                for (key, item) in value.as_object().ok_or_else(type_error)? {
+                    map.insert(
+                        key.clone(),
+                        self.item(field.kind, item, &ValuePath::Key(path, key))?,
+                    );
                 }
-                Ok(Slot::new(map.into(), false))
+                Ok(FieldValue::new(map.into(), false))
             }
         }
     }
 
-    fn item(&mut self, kind: Kind, value: &Value, at: &At<'_>) -> Result<Value, Error> {
+    fn item(
+        &mut self,
+        kind: FieldType,
+        value: &Value,
+        path: &ValuePath<'_>,
+    ) -> Result<Value, Error> {
         if value.is_null() {
-            return Ok(Slot::zero(kind).into_value());
+            return Ok(FieldValue::zero(kind).into_value());
         }
-        Ok(self.value(kind, value, at)?.into_value())
+        Ok(self.value(kind, value, path)?.into_value())
     }
 
-    fn value(&mut self, kind: Kind, value: &Value, at: &At<'_>) -> Result<Slot, Error> {
-        let wrong = || at.type_error(value, go_type(kind, Label::Plain));
+    fn value(
+        &mut self,
+        kind: FieldType,
+        value: &Value,
+        path: &ValuePath<'_>,
+    ) -> Result<FieldValue, Error> {
+        let type_error = || path.type_error(value, go_type(kind, Label::Plain));
         Ok(match kind {
-            Kind::Bool => {
-                let flag = value.as_bool().ok_or_else(wrong)?;
-                Slot::new(flag.into(), !flag)
+            FieldType::Bool => {
+                let flag = value.as_bool().ok_or_else(type_error)?;
+                FieldValue::new(flag.into(), !flag)
             }
-            Kind::Int32 | Kind::Int64 => {
-                let number = scalar::integer(at, kind, value)?;
-                Slot::new(number.into(), number == 0)
+            FieldType::Int32 | FieldType::Int64 => {
+                let number = scalar::parse_integer(path, kind, value)?;
+                FieldValue::new(number.into(), number == 0)
             }
-            Kind::Double => {
-                let number = value.as_f64().ok_or_else(wrong)?;
-                Slot::new(scalar::float_value(number), number == 0.0)
+            FieldType::Double => {
+                let number = value.as_f64().ok_or_else(type_error)?;
+                FieldValue::new(scalar::float_value(number), number == 0.0)
             }
-            Kind::String => {
-                let text = value.as_str().ok_or_else(wrong)?;
-                Slot::new(text.into(), text.is_empty())
+            FieldType::String => {
+                let text = value.as_str().ok_or_else(type_error)?;
+                FieldValue::new(text.into(), text.is_empty())
             }
-            Kind::Bytes => {
-                let bytes = scalar::bytes(at, value)?;
-                Slot::new(scalar::bytes_value(&bytes), bytes.is_empty())
+            FieldType::Bytes => {
+                let bytes = scalar::parse_bytes(path, value)?;
+                FieldValue::new(scalar::bytes_value(&bytes), bytes.is_empty())
             }
-            Kind::Strings => {
-                let list = value.as_array().ok_or_else(wrong)?;
+            FieldType::Strings => {
+                let list = value.as_array().ok_or_else(type_error)?;
                 if let Some(other) = list.iter().find(|item| !item.is_string()) {
-                    return Err(at.type_error(other, "string"));
+                    return Err(path.type_error(other, "string"));
                 }
-                Slot::new(value.clone(), false)
+                FieldValue::new(value.clone(), false)
             }
-            Kind::Message(message) => {
-                let object = value.as_object().ok_or_else(wrong)?;
+            FieldType::Message(message) => {
+                let object = value.as_object().ok_or_else(type_error)?;
                 let mut out = Object::new();
-                let zero = self.message(message, object, at, &mut out)?;
-                self.note_unknown(message, object, at);
-                Slot::new(out.into(), zero)
+                let zero = self.message(message, object, path, &mut out)?;
+                self.record_unknown(message, object, path);
+                FieldValue::new(out.into(), zero)
             }
-            Kind::Time | Kind::MicroTime => match scalar::instant(kind, at, value)? {
-                Some(time) => {
-                    let nanos = time.nanosecond() as i32;
-                    Slot::new(scalar::time_value(kind, time.unix_timestamp(), nanos), false)
+            FieldType::Time | FieldType::MicroTime => {
+                match scalar::parse_time(kind, path, value)? {
+                    Some(time) => {
+                        let nanos = time.nanosecond() as i32;
+                        FieldValue::new(
+                            scalar::time_value(kind, time.unix_timestamp(), nanos),
+                            false,
+                        )
+                    }
+                    None => FieldValue::zero(kind),
                 }
-                None => Slot::zero(kind),
-            },
-            Kind::Quantity => {
-                let text = scalar::quantity(value)?;
-                let zero = text == "0";
-                Slot::new(text.into(), zero)
             }
-            Kind::RawExtension | Kind::FieldsV1 | Kind::Json => Slot::new(value.clone(), false),
-            Kind::SchemaOrBool(schema)
-            | Kind::SchemaOrList(schema)
-            | Kind::SchemaOrStrings(schema) => self.union(kind, schema, value, at)?,
+            FieldType::Quantity => {
+                let text = scalar::canonical_quantity(value)?;
+                let zero = text == "0";
+                FieldValue::new(text.into(), zero)
+            }
+            FieldType::RawExtension | FieldType::FieldsV1 | FieldType::Json => {
+                FieldValue::new(value.clone(), false)
+            }
+            FieldType::SchemaOrBool(schema)
+            | FieldType::SchemaOrList(schema)
+            | FieldType::SchemaOrStrings(schema) => self.union(kind, schema, value, path)?,
         })
     }
 
-    /// The JSON schema types that hold one of two forms; what is neither reads as empty, except
-    /// where Go refuses it.
+    /// Normalizes one of the JSON schema union types. A value that matches neither alternative is
+    /// treated as empty, unless Go rejects it.
     fn union(
         &mut self,
-        kind: Kind,
+        kind: FieldType,
         schema: &'static Message,
         value: &Value,
-        at: &At<'_>,
-    ) -> Result<Slot, Error> {
+        path: &ValuePath<'_>,
+    ) -> Result<FieldValue, Error> {
         match (kind, value) {
-            (_, Value::Object(_)) => self.value(Kind::Message(schema), value, at),
-            (Kind::SchemaOrBool(_), Value::Bool(_)) => Ok(Slot::new(value.clone(), false)),
-            (Kind::SchemaOrBool(_), _) => {
-                Err(Error::Text("boolean or JSON schema expected".into()))
+            (_, Value::Object(_)) => self.value(FieldType::Message(schema), value, path),
+            (FieldType::SchemaOrBool(_), Value::Bool(_)) => {
+                Ok(FieldValue::new(value.clone(), false))
             }
-            (Kind::SchemaOrList(_), Value::Array(items)) => {
+            (FieldType::SchemaOrBool(_), _) => {
+                Err(Error::InvalidValue("boolean or JSON schema expected".into()))
+            }
+            (FieldType::SchemaOrList(_), Value::Array(items)) => {
                 let mut list = Vec::with_capacity(items.len());
                 for (index, item) in items.iter().enumerate() {
-                    list.push(self.item(Kind::Message(schema), item, &At::Index(at, index))?);
+                    list.push(self.item(
+                        FieldType::Message(schema),
+                        item,
+                        &ValuePath::Index(path, index),
+                    )?);
                 }
-                Ok(Slot::new(list.into(), false))
+                Ok(FieldValue::new(list.into(), false))
             }
-            (Kind::SchemaOrStrings(_), Value::Array(_)) => self.value(Kind::Strings, value, at),
-            _ => Ok(Slot::zero(Kind::Json)),
+            (FieldType::SchemaOrStrings(_), Value::Array(_)) => {
+                self.value(FieldType::Strings, value, path)
+            }
+            _ => Ok(FieldValue::zero(FieldType::Json)),
         }
     }
 }

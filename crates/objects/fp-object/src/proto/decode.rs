@@ -1,5 +1,7 @@
-//! The wire to JSON. Messages are written as compact text with sorted keys, which is how built-in
-//! objects are served, and parsed only where values are needed.
+//! Decodes protobuf to JSON.
+//!
+//! The output is compact JSON text with sorted keys, the format in which built-in objects are
+//! served. It is only parsed if the caller needs values.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,51 +11,55 @@ use std::ops::Range;
 use fp_go::quantity::Quantity;
 
 use super::layout::{Layout, Member};
-use super::wire::{Raw, Reader};
-use super::{DEPTH_MAX, Error, Kind, Label, Message, scalar};
+use super::wire::{Reader, WireValue};
+use super::{DEPTH_MAX, Error, FieldType, Label, Message, scalar};
 use crate::{Object, Value, json};
 
-/// The JSON of a request's body may take this much text: a few bytes on the wire may be a message of
-/// many fields.
+/// The maximum size of the JSON produced from a request body. A few bytes on the wire can expand to
+/// a message with many fields.
 const BODY_TEXT_BYTES_MAX: usize = 16 << 20;
-/// The most fields that are kept in memory while a request's body is read.
+/// The maximum number of wire fields buffered while decoding a request body.
 const BODY_FIELDS_MAX: usize = 500_000;
 
-/// The JSON object of a wire message, as Go prints the type: zero values are left out or printed
-/// as its tags say. Unknown fields are skipped. `kind` and `apiVersion` are the caller's to add.
+/// Decodes a message into the JSON object that Go would produce, omitting or including zero values
+/// according to the struct tags. Skips unknown fields. The caller must add `kind` and `apiVersion`.
 ///
 /// # Errors
-/// The bytes are not a valid message of that type.
+/// Fails if the bytes are not a valid message of this type.
 pub fn decode(message: &'static Message, bytes: &[u8]) -> Result<Object, Error> {
-    let text = Writer::new(usize::MAX, false).write(message, [].iter(), [bytes, &[]])?;
+    let text = JsonWriter::new(usize::MAX, false).write(message, [].iter(), [bytes, &[]])?;
     Ok(json::decode_stored(&text).expect("the text was written as JSON"))
 }
 
-/// The same for a request's body. Text that is not UTF-8 is an error, as in JSON, and so are more
-/// values than fit into [`json::MAX_BYTES`]. What is already stored keeps Go's reading.
+/// Like [`decode`], but with the stricter checks for request bodies. Stored objects are decoded as
+/// leniently as in Go.
 ///
 /// # Errors
-/// The bytes are not a valid message of that type, hold invalid UTF-8, or too many values.
+/// Fails if the bytes are not a valid message of this type, contain invalid UTF-8, or need more
+/// than [`json::MAX_BYTES`] when decoded.
 pub fn decode_body(message: &'static Message, bytes: &[u8]) -> Result<Object, Error> {
-    let text = Writer::new(BODY_TEXT_BYTES_MAX, true).write(message, [].iter(), [bytes, &[]])?;
-    // It is valid JSON, so only its size can be wrong.
+    let text =
+        JsonWriter::new(BODY_TEXT_BYTES_MAX, true).write(message, [].iter(), [bytes, &[]])?;
+    // The text is valid JSON, so decoding can only fail because of its size.
     json::decode(&text).map(|it| it.object).map_err(|_| Error::TooManyValues)
 }
 
-/// The text of a stored object of a type. `more` is appended to its bytes: messages in it are merged
-/// into those of the object, and its values replace them.
+/// Decodes a stored object to JSON text, including `apiVersion` and `kind`.
+///
+/// `overlay` is decoded as if it were appended to `bytes`: its messages are merged into the
+/// object's, and its scalars override the object's.
 ///
 /// # Errors
-/// The bytes are not a valid message of that type.
+/// Fails if the bytes are not a valid message of this type.
 pub fn decode_text(
     message: &'static Message,
     api_version: &str,
     kind: &str,
     bytes: &[u8],
-    more: &[u8],
+    overlay: &[u8],
 ) -> Result<Vec<u8>, Error> {
     let type_meta = [("apiVersion", api_version), ("kind", kind)];
-    Writer::new(usize::MAX, false).write(message, type_meta.iter(), [bytes, more])
+    JsonWriter::new(usize::MAX, false).write(message, type_meta.iter(), [bytes, overlay])
 }
 
 type TypeMeta<'t> = std::slice::Iter<'t, (&'static str, &'t str)>;
@@ -61,42 +67,43 @@ type TypeMeta<'t> = std::slice::Iter<'t, (&'static str, &'t str)>;
 /// Whether a value is the zero value of its Go type.
 type IsZero = bool;
 
-struct Writer<'b> {
+struct JsonWriter<'b> {
     out: Vec<u8>,
-    /// The fields of the messages that are being written, the innermost message last.
-    found: Vec<(u16, Raw<'b>)>,
+    /// A stack of the wire fields of all open messages, innermost last. Each is paired with its
+    /// member index.
+    wire_fields: Vec<(u16, WireValue<'b>)>,
     text_bytes_max: usize,
-    /// Refuse invalid UTF-8. Go keeps it in a string and prints it as U+FFFD.
+    /// Whether to reject invalid UTF-8. Go accepts it and encodes it as U+FFFD.
     strict: bool,
 }
 
 /// The field that is being written.
 #[derive(Clone, Copy)]
-struct At {
+struct FieldContext {
     message: &'static Message,
     member: &'static Member,
     depth: usize,
 }
 
-impl At {
-    fn wrong(self, raw: Raw<'_>) -> Error {
+impl FieldContext {
+    fn wire_type_error(self, raw: WireValue<'_>) -> Error {
         let (message, field) = (self.message.name, self.member.field.json);
         Error::WireType { message, field, wire_type: raw.wire_type() }
     }
 
-    fn bytes(self, raw: Raw<'_>) -> Result<&[u8], Error> {
-        if let Raw::Bytes(bytes) = raw { Ok(bytes) } else { Err(self.wrong(raw)) }
+    fn bytes(self, raw: WireValue<'_>) -> Result<&[u8], Error> {
+        if let WireValue::Bytes(bytes) = raw { Ok(bytes) } else { Err(self.wire_type_error(raw)) }
     }
 
-    fn varint(self, raw: Raw<'_>) -> Result<u64, Error> {
-        if let Raw::Varint(value) = raw { Ok(value) } else { Err(self.wrong(raw)) }
+    fn varint(self, raw: WireValue<'_>) -> Result<u64, Error> {
+        if let WireValue::Varint(value) = raw { Ok(value) } else { Err(self.wire_type_error(raw)) }
     }
 
-    /// The last value of field 1 of a message.
-    fn first_field(self, bytes: &[u8]) -> Result<Option<&[u8]>, Error> {
+    /// Returns the last occurrence of field 1 in a wrapper message.
+    fn wrapped_value(self, bytes: &[u8]) -> Result<Option<&[u8]>, Error> {
         let mut found = None;
         let mut reader = Reader::new(bytes);
-        while let Some((tag, raw)) = reader.field()? {
+        while let Some((tag, raw)) = reader.next_field()? {
             if tag == 1 {
                 found = Some(self.bytes(raw)?);
             }
@@ -105,9 +112,9 @@ impl At {
     }
 }
 
-impl<'b> Writer<'b> {
+impl<'b> JsonWriter<'b> {
     fn new(text_bytes_max: usize, strict: bool) -> Self {
-        Self { out: Vec::new(), found: Vec::new(), text_bytes_max, strict }
+        Self { out: Vec::new(), wire_fields: Vec::new(), text_bytes_max, strict }
     }
 
     fn write(
@@ -116,23 +123,23 @@ impl<'b> Writer<'b> {
         type_meta: TypeMeta<'_>,
         parts: [&'b [u8]; 2],
     ) -> Result<Vec<u8>, Error> {
-        // Base64 and the names take more than the wire form.
+        // Base64 and field names make the JSON larger than the wire format.
         self.out.reserve(parts[0].len() / 3 * 4 + 512);
         let layout = Layout::of(message);
         for bytes in parts {
-            self.read(layout, bytes)?;
+            self.read_fields(layout, bytes)?;
         }
         self.message(layout, type_meta, 0, 0)?;
         Ok(self.out)
     }
 
-    /// Finds the fields of a message.
-    fn read(&mut self, layout: &'static Layout, bytes: &'b [u8]) -> Result<(), Error> {
+    /// Pushes the fields of a message onto `wire_fields`.
+    fn read_fields(&mut self, layout: &'static Layout, bytes: &'b [u8]) -> Result<(), Error> {
         let fields_max = if self.strict { BODY_FIELDS_MAX } else { usize::MAX };
-        layout.read(bytes, fields_max, &mut self.found)
+        layout.read(bytes, fields_max, &mut self.wire_fields)
     }
 
-    /// Writes the message whose fields are found from `first` on.
+    /// Writes the message whose fields are `wire_fields[first..]`.
     fn message(
         &mut self,
         layout: &'static Layout,
@@ -143,14 +150,14 @@ impl<'b> Writer<'b> {
         if depth > DEPTH_MAX {
             return Err(Error::Depth);
         }
-        self.found[first..].sort_by_key(|(place, _)| *place);
-        let (mut next, end) = (first, self.found.len());
+        self.wire_fields[first..].sort_by_key(|(member_index, _)| *member_index);
+        let (mut next, end) = (first, self.wire_fields.len());
         let mut all_zero = true;
         self.out.push(b'{');
         let open = self.out.len();
-        for (place, member) in layout.members.iter().enumerate() {
+        for (member_index, member) in layout.members.iter().enumerate() {
             let start = next;
-            while next < end && usize::from(self.found[next].0) == place {
+            while next < end && usize::from(self.wire_fields[next].0) == member_index {
                 next += 1;
             }
             let field = member.field;
@@ -161,15 +168,15 @@ impl<'b> Writer<'b> {
                 type_meta.as_slice().first().filter(|(k, _)| *k < field.json)
             {
                 self.key(key, open);
-                json::write_go_text(value, &mut self.out);
+                json::write_go_string(value, &mut self.out);
                 type_meta.next();
             }
             let before = self.out.len();
             self.key(field.json, open);
             let value = self.out.len();
-            let at = At { message: layout.message, member, depth };
-            let mut zero = self.member(at, start..next)?;
-            // A pointer to a zero value is not a zero pointer.
+            let context = FieldContext { message: layout.message, member, depth };
+            let mut zero = self.member(context, start..next)?;
+            // Pointers, lists and maps are only zero when they are nil.
             if field.label != Label::Plain {
                 zero = &self.out[value..] == b"null";
             }
@@ -180,91 +187,98 @@ impl<'b> Writer<'b> {
         }
         for (key, value) in type_meta {
             self.key(key, open);
-            json::write_go_text(value, &mut self.out);
+            json::write_go_string(value, &mut self.out);
         }
-        self.found.truncate(first);
+        self.wire_fields.truncate(first);
         self.out.push(b'}');
         Ok(all_zero)
     }
 
     fn key(&mut self, key: &str, open: usize) {
         self.comma(open);
-        // No name needs an escape.
+        // Field names never need escaping.
         self.out.push(b'"');
         self.out.extend_from_slice(key.as_bytes());
         self.out.extend_from_slice(b"\":");
     }
 
-    /// Separates a value from the one before it in the container that opened at `open`.
+    /// Writes a comma unless the container whose contents start at `open` is still empty.
     fn comma(&mut self, open: usize) {
         if self.out.len() > open {
             self.out.push(b',');
         }
     }
 
-    fn text(&mut self, at: At, bytes: &[u8]) -> Result<(), Error> {
-        json::write_go_text(&self.read_text(at, bytes)?, &mut self.out);
+    fn text(&mut self, context: FieldContext, bytes: &[u8]) -> Result<(), Error> {
+        json::write_go_string(&self.read_text(context, bytes)?, &mut self.out);
         Ok(())
     }
 
-    fn read_text<'a>(&self, at: At, bytes: &'a [u8]) -> Result<Cow<'a, str>, Error> {
+    fn read_text<'a>(&self, context: FieldContext, bytes: &'a [u8]) -> Result<Cow<'a, str>, Error> {
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok(text.into()),
             Err(_) if self.strict => {
-                Err(Error::Utf8 { message: at.message.name, field: at.member.field.json })
+                Err(Error::Utf8 { message: context.message.name, field: context.member.field.json })
             }
             Err(_) => Ok(String::from_utf8_lossy(bytes)),
         }
     }
 
-    /// Writes the value of a member from the fields in `found`.
-    fn member(&mut self, at: At, found: Range<usize>) -> Result<IsZero, Error> {
-        let kind = at.member.field.kind;
-        match at.member.field.label {
-            Label::Plain if found.is_empty() => self.zero(at, kind),
-            _ if found.is_empty() => self.literal("null", true),
+    /// Writes the value of a member. `occurrences` is its range in `wire_fields`.
+    fn member(
+        &mut self,
+        context: FieldContext,
+        occurrences: Range<usize>,
+    ) -> Result<IsZero, Error> {
+        let kind = context.member.field.kind;
+        match context.member.field.label {
+            Label::Plain if occurrences.is_empty() => self.zero(context, kind),
+            _ if occurrences.is_empty() => self.literal("null", true),
             Label::Plain | Label::Pointer => {
-                if let Kind::Message(message) = kind {
-                    return self.merged(at, message, found);
+                if let FieldType::Message(message) = kind {
+                    return self.merged_message(context, message, occurrences);
                 }
-                let (_, raw) = self.found[found.end - 1];
-                self.value(at, kind, raw)
+                let (_, raw) = self.wire_fields[occurrences.end - 1];
+                self.value(context, kind, raw)
             }
-            Label::Repeated => self.list(at, found),
-            Label::Map => self.map(at, found),
+            Label::Repeated => self.list(context, occurrences),
+            Label::Map => self.map(context, occurrences),
         }
     }
 
     /// Merges the occurrences of a message into one, as protobuf requires.
-    fn merged(
+    fn merged_message(
         &mut self,
-        at: At,
+        context: FieldContext,
         message: &'static Message,
-        found: Range<usize>,
+        occurrences: Range<usize>,
     ) -> Result<IsZero, Error> {
-        let (layout, first) = (at.member.layout(message), self.found.len());
-        for index in found {
-            self.read(layout, at.bytes(self.found[index].1)?)?;
+        let (layout, first) = (context.member.layout(message), self.wire_fields.len());
+        for index in occurrences {
+            self.read_fields(layout, context.bytes(self.wire_fields[index].1)?)?;
         }
-        self.message(layout, [].iter(), first, at.depth + 1)
+        self.message(layout, [].iter(), first, context.depth + 1)
     }
 
-    fn list(&mut self, at: At, found: Range<usize>) -> Result<IsZero, Error> {
+    fn list(&mut self, context: FieldContext, occurrences: Range<usize>) -> Result<IsZero, Error> {
         self.out.push(b'[');
         let open = self.out.len();
-        for index in found {
-            match (at.member.field.kind, self.found[index].1) {
-                // A packed list of numbers, which any protobuf writer may choose.
-                (kind @ (Kind::Bool | Kind::Int32 | Kind::Int64), Raw::Bytes(packed)) => {
+        for index in occurrences {
+            match (context.member.field.kind, self.wire_fields[index].1) {
+                // Any protobuf encoder may use the packed encoding for a list of numbers.
+                (
+                    kind @ (FieldType::Bool | FieldType::Int32 | FieldType::Int64),
+                    WireValue::Bytes(packed),
+                ) => {
                     let mut reader = Reader::new(packed);
                     while !reader.is_empty() {
                         self.comma(open);
-                        self.value(at, kind, Raw::Varint(reader.varint()?))?;
+                        self.value(context, kind, WireValue::Varint(reader.varint()?))?;
                     }
                 }
                 (kind, raw) => {
                     self.comma(open);
-                    self.value(at, kind, raw)?;
+                    self.value(context, kind, raw)?;
                 }
             }
         }
@@ -272,14 +286,14 @@ impl<'b> Writer<'b> {
         Ok(false)
     }
 
-    fn map(&mut self, at: At, found: Range<usize>) -> Result<IsZero, Error> {
+    fn map(&mut self, context: FieldContext, occurrences: Range<usize>) -> Result<IsZero, Error> {
         let mut entries = BTreeMap::new();
-        for index in found {
+        for index in occurrences {
             let (mut key, mut value) = (Cow::default(), None);
-            let mut reader = Reader::new(at.bytes(self.found[index].1)?);
-            while let Some((tag, raw)) = reader.field()? {
+            let mut reader = Reader::new(context.bytes(self.wire_fields[index].1)?);
+            while let Some((tag, raw)) = reader.next_field()? {
                 match tag {
-                    1 => key = self.read_text(at, at.bytes(raw)?)?,
+                    1 => key = self.read_text(context, context.bytes(raw)?)?,
                     2 => value = Some(raw),
                     _ => {}
                 }
@@ -290,13 +304,13 @@ impl<'b> Writer<'b> {
         let open = self.out.len();
         for (key, value) in entries {
             self.comma(open);
-            json::write_go_text(&key, &mut self.out);
+            json::write_go_string(&key, &mut self.out);
             self.out.push(b':');
-            match (at.member.field.kind, value) {
-                (kind, Some(raw)) => self.value(at, kind, raw)?,
-                // Go makes an empty slice of a missing value.
-                (Kind::Bytes, None) => self.literal("\"\"", true)?,
-                (kind, None) => self.zero(at, kind)?,
+            match (context.member.field.kind, value) {
+                (kind, Some(raw)) => self.value(context, kind, raw)?,
+                // Go decodes a missing value as an empty slice.
+                (FieldType::Bytes, None) => self.literal("\"\"", true)?,
+                (kind, None) => self.zero(context, kind)?,
             };
         }
         self.out.push(b'}');
@@ -308,16 +322,16 @@ impl<'b> Writer<'b> {
         Ok(zero)
     }
 
-    /// The zero value of a kind, as JSON prints it.
-    fn zero(&mut self, at: At, kind: Kind) -> Result<IsZero, Error> {
+    /// Writes the JSON zero value of a field type.
+    fn zero(&mut self, context: FieldContext, kind: FieldType) -> Result<IsZero, Error> {
         match kind {
-            Kind::Bool | Kind::SchemaOrBool(_) => self.literal("false", true),
-            Kind::Int32 | Kind::Int64 | Kind::Double => self.literal("0", true),
-            Kind::String => self.literal("\"\"", true),
-            Kind::Quantity => self.literal("\"0\"", true),
-            Kind::Message(message) => {
-                let first = self.found.len();
-                self.message(at.member.layout(message), [].iter(), first, at.depth + 1)?;
+            FieldType::Bool | FieldType::SchemaOrBool(_) => self.literal("false", true),
+            FieldType::Int32 | FieldType::Int64 | FieldType::Double => self.literal("0", true),
+            FieldType::String => self.literal("\"\"", true),
+            FieldType::Quantity => self.literal("\"0\"", true),
+            FieldType::Message(message) => {
+                let first = self.wire_fields.len();
+                self.message(context.member.layout(message), [].iter(), first, context.depth + 1)?;
                 Ok(true)
             }
             _ => self.literal("null", true),
@@ -325,69 +339,85 @@ impl<'b> Writer<'b> {
     }
 
     fn number(&mut self, number: i64) -> Result<IsZero, Error> {
-        write!(self.out, "{number}").expect("a Vec takes all");
+        write!(self.out, "{number}").expect("writing to a Vec cannot fail");
         Ok(number == 0)
     }
 
-    fn value(&mut self, at: At, kind: Kind, raw: Raw<'b>) -> Result<IsZero, Error> {
+    fn value(
+        &mut self,
+        context: FieldContext,
+        kind: FieldType,
+        raw: WireValue<'b>,
+    ) -> Result<IsZero, Error> {
         if self.out.len() > self.text_bytes_max {
             return Err(Error::TooManyValues);
         }
         match kind {
-            Kind::Bool if at.varint(raw)? != 0 => self.literal("true", false),
-            Kind::Bool => self.literal("false", true),
-            Kind::Int32 => self.number((at.varint(raw)? as i32).into()),
-            Kind::Int64 => self.number(at.varint(raw)? as i64),
-            Kind::Double => {
-                let Raw::Fixed64(bits) = raw else { return Err(at.wrong(raw)) };
+            FieldType::Bool if context.varint(raw)? != 0 => self.literal("true", false),
+            FieldType::Bool => self.literal("false", true),
+            FieldType::Int32 => self.number((context.varint(raw)? as i32).into()),
+            FieldType::Int64 => self.number(context.varint(raw)? as i64),
+            FieldType::Double => {
+                let WireValue::Fixed64(bits) = raw else {
+                    return Err(context.wire_type_error(raw));
+                };
                 let number = f64::from_bits(bits);
                 json::write_go(&scalar::float_value(number), &mut self.out);
                 Ok(number == 0.0)
             }
-            Kind::String => {
-                let bytes = at.bytes(raw)?;
-                self.text(at, bytes)?;
+            FieldType::String => {
+                let bytes = context.bytes(raw)?;
+                self.text(context, bytes)?;
                 Ok(bytes.is_empty())
             }
-            Kind::Bytes => {
-                let bytes = at.bytes(raw)?;
+            FieldType::Bytes => {
+                let bytes = context.bytes(raw)?;
                 self.out.push(b'"');
                 scalar::write_base64(bytes, &mut self.out);
                 self.out.push(b'"');
                 Ok(bytes.is_empty())
             }
-            Kind::Message(message) => {
-                let (layout, first) = (at.member.layout(message), self.found.len());
-                self.read(layout, at.bytes(raw)?)?;
-                self.message(layout, [].iter(), first, at.depth + 1)
+            FieldType::Message(message) => {
+                let (layout, first) = (context.member.layout(message), self.wire_fields.len());
+                self.read_fields(layout, context.bytes(raw)?)?;
+                self.message(layout, [].iter(), first, context.depth + 1)
             }
-            Kind::Time | Kind::MicroTime => self.time(at, kind, at.bytes(raw)?),
-            Kind::Quantity => {
-                let Some(bytes) = at.first_field(at.bytes(raw)?)? else {
-                    return self.zero(at, kind);
+            FieldType::Time | FieldType::MicroTime => self.time(context, kind, context.bytes(raw)?),
+            FieldType::Quantity => {
+                let Some(bytes) = context.wrapped_value(context.bytes(raw)?)? else {
+                    return self.zero(context, kind);
                 };
-                let read = Quantity::parse(&self.read_text(at, bytes)?);
-                let text = read.map_err(|why| Error::Text(why.to_string()))?.to_string();
-                json::write_go_text(&text, &mut self.out);
+                let read = Quantity::parse(&self.read_text(context, bytes)?);
+                let text =
+                    read.map_err(|reason| Error::InvalidValue(reason.to_string()))?.to_string();
+                json::write_go_string(&text, &mut self.out);
                 Ok(text == "0")
             }
-            Kind::Strings => self.strings(at, at.bytes(raw)?),
-            Kind::SchemaOrBool(schema) => self.schema_or_bool(at, schema, at.bytes(raw)?),
-            Kind::SchemaOrList(schema) => {
-                self.schema_or_list(at, schema, at.bytes(raw)?, Kind::Message(schema))
+            FieldType::Strings => self.strings(context, context.bytes(raw)?),
+            FieldType::SchemaOrBool(schema) => {
+                self.schema_or_bool(context, schema, context.bytes(raw)?)
             }
-            Kind::SchemaOrStrings(schema) => {
-                self.schema_or_list(at, schema, at.bytes(raw)?, Kind::String)
+            FieldType::SchemaOrList(schema) => self.schema_or_list(
+                context,
+                schema,
+                context.bytes(raw)?,
+                FieldType::Message(schema),
+            ),
+            FieldType::SchemaOrStrings(schema) => {
+                self.schema_or_list(context, schema, context.bytes(raw)?, FieldType::String)
             }
-            Kind::RawExtension | Kind::FieldsV1 | Kind::Json => {
-                let Some(raw) = at.first_field(at.bytes(raw)?)? else { return self.zero(at, kind) };
+            FieldType::RawExtension | FieldType::FieldsV1 | FieldType::Json => {
+                let Some(raw) = context.wrapped_value(context.bytes(raw)?)? else {
+                    return self.zero(context, kind);
+                };
                 self.raw_json(raw);
                 Ok(false)
             }
         }
     }
 
-    /// JSON within a message. A RawExtension may hold another encoding: it is passed on as base64.
+    /// Writes embedded JSON. A RawExtension may use a different encoding, in which case it is
+    /// written as base64.
     fn raw_json(&mut self, raw: &[u8]) {
         if json::is_spliceable(raw) {
             self.out.extend_from_slice(raw);
@@ -397,33 +427,39 @@ impl<'b> Writer<'b> {
         json::write_go(&value, &mut self.out);
     }
 
-    fn time(&mut self, at: At, kind: Kind, bytes: &[u8]) -> Result<IsZero, Error> {
+    fn time(
+        &mut self,
+        context: FieldContext,
+        kind: FieldType,
+        bytes: &[u8],
+    ) -> Result<IsZero, Error> {
         let (mut seconds, mut nanos) = (0i64, 0i32);
         let mut reader = Reader::new(bytes);
-        while let Some((tag, raw)) = reader.field()? {
+        while let Some((tag, raw)) = reader.next_field()? {
             match tag {
-                1 => seconds = at.varint(raw)? as i64,
-                2 => nanos = at.varint(raw)? as i32,
+                1 => seconds = context.varint(raw)? as i64,
+                2 => nanos = context.varint(raw)? as i32,
                 _ => {}
             }
         }
         let value = scalar::time_value(kind, seconds, nanos);
-        // An empty message is Go's zero time; {0, 0} is 1970. What is written like a zero is one.
+        // An empty message is Go's zero time, whereas {0, 0} is 1970. An out-of-range time is
+        // written as null, so it also counts as zero.
         if bytes.is_empty() || value.is_null() {
-            return self.zero(at, kind);
+            return self.zero(context, kind);
         }
         json::write_go(&value, &mut self.out);
         Ok(false)
     }
 
-    fn strings(&mut self, at: At, bytes: &'b [u8]) -> Result<IsZero, Error> {
+    fn strings(&mut self, context: FieldContext, bytes: &'b [u8]) -> Result<IsZero, Error> {
         self.out.push(b'[');
         let open = self.out.len();
         let mut reader = Reader::new(bytes);
-        while let Some((tag, raw)) = reader.field()? {
+        while let Some((tag, raw)) = reader.next_field()? {
             if tag == 1 {
                 self.comma(open);
-                self.value(at, Kind::String, raw)?;
+                self.value(context, FieldType::String, raw)?;
             }
         }
         self.out.push(b']');
@@ -432,21 +468,21 @@ impl<'b> Writer<'b> {
 
     fn schema_or_bool(
         &mut self,
-        at: At,
+        context: FieldContext,
         schema: &'static Message,
         bytes: &'b [u8],
     ) -> Result<IsZero, Error> {
         let (mut allows, mut value) = (false, None);
         let mut reader = Reader::new(bytes);
-        while let Some((tag, raw)) = reader.field()? {
+        while let Some((tag, raw)) = reader.next_field()? {
             match tag {
-                1 => allows = at.varint(raw)? != 0,
+                1 => allows = context.varint(raw)? != 0,
                 2 => value = Some(raw),
                 _ => {}
             }
         }
         match value {
-            Some(raw) => self.value(at, Kind::Message(schema), raw)?,
+            Some(raw) => self.value(context, FieldType::Message(schema), raw)?,
             None => self.literal(if allows { "true" } else { "false" }, false)?,
         };
         Ok(false)
@@ -454,28 +490,28 @@ impl<'b> Writer<'b> {
 
     fn schema_or_list(
         &mut self,
-        at: At,
+        context: FieldContext,
         schema: &'static Message,
         bytes: &'b [u8],
-        item: Kind,
+        item: FieldType,
     ) -> Result<IsZero, Error> {
         let (mut value, mut has_items) = (None, false);
         let before = self.out.len();
         let mut reader = Reader::new(bytes);
-        while let Some((tag, raw)) = reader.field()? {
+        while let Some((tag, raw)) = reader.next_field()? {
             match tag {
                 1 => value = Some(raw),
                 2 => {
                     self.out.push(if has_items { b',' } else { b'[' });
                     has_items = true;
-                    self.value(at, item, raw)?;
+                    self.value(context, item, raw)?;
                 }
                 _ => {}
             }
         }
         match value {
             _ if has_items => self.out.push(b']'),
-            Some(raw) => drop(self.value(at, Kind::Message(schema), raw)?),
+            Some(raw) => drop(self.value(context, FieldType::Message(schema), raw)?),
             None => self.out.extend_from_slice(b"null"),
         }
         debug_assert!(self.out.len() > before);
@@ -483,11 +519,12 @@ impl<'b> Writer<'b> {
     }
 }
 
-/// `omitempty` leaves an empty list or map out, though it is not nil.
+/// Returns whether the value is an empty list or map, which `omitempty` omits even though it is not
+/// nil.
 fn is_empty(member: &Member, written: &[u8]) -> bool {
     match member.field.label {
         Label::Pointer => false,
-        Label::Plain => member.field.kind == Kind::Strings && written == b"[]",
+        Label::Plain => member.field.kind == FieldType::Strings && written == b"[]",
         Label::Repeated | Label::Map => matches!(written, b"[]" | b"{}"),
     }
 }

@@ -1,12 +1,12 @@
-//! JSON as Go's `encoding/json` prints it: struct members in the order of the Go type, map members
-//! sorted, `<`, `>` and `&` escaped. What Go stores as JSON is compared byte by byte.
+//! Encodes JSON exactly like Go's `encoding/json`: struct fields in declaration order, map keys
+//! sorted, and `<`, `>` and `&` escaped. This matters because stored JSON is compared byte by byte.
 
-use super::{Field, Kind, Message};
-use crate::json::encode::{write_go, write_go_text};
+use super::{Field, FieldType, Message};
+use crate::json::encode::{write_go, write_go_string};
 use crate::{Object, Value};
 
-/// The object in the order of its Go type. It must stand as [`super::conform`] leaves it: members
-/// that the message does not know are not printed.
+/// Encodes an object in the field order of its Go type, skipping unknown members. The object must
+/// have been normalized by [`super::conform`].
 pub fn to_json(message: &'static Message, object: &Object) -> Vec<u8> {
     let mut out = Vec::with_capacity(1024);
     write_message(message, object, &mut out);
@@ -32,7 +32,7 @@ fn write_fields(message: &'static Message, object: &Object, first: &mut bool, ou
     let mut fields: Vec<&Field> = message.fields.iter().collect();
     fields.sort_by_key(|field| field.position);
     for field in fields {
-        if let (Kind::Message(inline), "") = (field.kind, field.json) {
+        if let (FieldType::Message(inline), "") = (field.kind, field.json) {
             write_fields(inline, object, first, out);
         } else if let Some(value) = object.get(field.json) {
             write_key(field.json, first, out);
@@ -41,13 +41,13 @@ fn write_fields(message: &'static Message, object: &Object, first: &mut bool, ou
     }
 }
 
-/// A list or map of messages shows in its value: what a schema or message kind holds as an array is
-/// its items, and a map's values are known by the field's label.
+/// Writes a field's value. A list of messages is recognized by its JSON type. A map of messages
+/// looks like a single message, so it is recognized by the field's label.
 fn write_field(field: &Field, value: &Value, out: &mut Vec<u8>) {
-    let (Kind::Message(message)
-    | Kind::SchemaOrBool(message)
-    | Kind::SchemaOrList(message)
-    | Kind::SchemaOrStrings(message)) = field.kind
+    let (FieldType::Message(message)
+    | FieldType::SchemaOrBool(message)
+    | FieldType::SchemaOrList(message)
+    | FieldType::SchemaOrStrings(message)) = field.kind
     else {
         return write_go(value, out);
     };
@@ -86,6 +86,6 @@ fn write_key(key: &str, first: &mut bool, out: &mut Vec<u8>) {
     if !std::mem::take(first) {
         out.push(b',');
     }
-    write_go_text(key, out);
+    write_go_string(key, out);
     out.push(b':');
 }

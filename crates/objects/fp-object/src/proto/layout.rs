@@ -1,46 +1,47 @@
-//! Where the members of a message stand in sorted JSON, those of embedded messages among them.
+//! Maps the fields of a message, including those of embedded messages, to their positions in sorted
+//! JSON.
 
 use std::collections::HashMap;
 use std::sync::{OnceLock, RwLock};
 
-use super::wire::{Raw, Reader};
-use super::{Error, Field, Kind, Message};
+use super::wire::{Reader, WireValue};
+use super::{Error, Field, FieldType, Message};
 
 pub struct Layout {
     pub message: &'static Message,
     /// Sorted by name.
     pub members: Box<[Member]>,
-    places: Box<[Place]>,
+    positions: Box<[FieldPosition]>,
 }
 
 pub struct Member {
     pub field: &'static Field,
-    /// The layout of the messages that the field holds.
+    /// The cached layout of the field's message type.
     inner: OnceLock<&'static Layout>,
 }
 
-/// Where the value of a field belongs.
-enum Place {
-    /// An index of [`Layout::members`].
+/// The position of a wire field in the JSON output.
+enum FieldPosition {
+    /// An index into [`Layout::members`].
     Member(u16),
-    Embedded(&'static Message, Box<[Place]>),
+    Embedded(&'static Message, Box<[FieldPosition]>),
 }
 
 impl Member {
-    /// The layout of `message`, which is the one that the field's kind names.
+    /// Returns the layout of `message`, which must be this field's message type.
     pub fn layout(&self, message: &'static Message) -> &'static Layout {
         self.inner.get_or_init(|| Layout::of(message))
     }
 }
 
 impl Layout {
-    /// The layout of a message, made when it is first asked for and kept.
+    /// Returns the layout of a message, computing and caching it on first use.
     pub fn of(message: &'static Message) -> &'static Self {
         static LAYOUTS: RwLock<Option<HashMap<usize, &'static Layout>>> = RwLock::new(None);
         const POISON: &str = "nothing panics while the lock is held";
         let address = std::ptr::from_ref(message).addr();
-        if let Some(known) = LAYOUTS.read().expect(POISON).as_ref().and_then(|l| l.get(&address)) {
-            return known;
+        if let Some(cached) = LAYOUTS.read().expect(POISON).as_ref().and_then(|l| l.get(&address)) {
+            return cached;
         }
         let mut layouts = LAYOUTS.write().expect(POISON);
         let layouts = layouts.get_or_insert_default();
@@ -53,30 +54,31 @@ impl Layout {
         fields.sort_by_key(|field| field.json);
         debug_assert!(
             fields.is_sorted_by(|a, b| a.json < b.json),
-            "{}: a name twice",
+            "{}: duplicate JSON field name",
             message.name
         );
-        let places = places(message, &fields);
+        let positions = positions(message, &fields);
         let members = fields.into_iter().map(|field| Member { field, inner: OnceLock::new() });
-        Self { message, members: members.collect(), places }
+        Self { message, members: members.collect(), positions }
     }
 
-    /// Adds the fields of a wire message to `found`, each with the index of its member. There must
-    /// be no more than `fields_max` then.
+    /// Appends the fields of an encoded message to `wire_fields`, each with its member index. Fails
+    /// if `wire_fields` would grow beyond `fields_max`.
     pub fn read<'b>(
         &self,
         bytes: &'b [u8],
         fields_max: usize,
-        found: &mut Vec<(u16, Raw<'b>)>,
+        wire_fields: &mut Vec<(u16, WireValue<'b>)>,
     ) -> Result<(), Error> {
-        read(self.message, &self.places, bytes, fields_max, found)
+        read(self.message, &self.positions, bytes, fields_max, wire_fields)
     }
 }
 
-/// The message that a field embeds: its members are written among those of the outer one.
+/// Returns the message that `field` embeds, if any. In JSON, its members are inlined into the
+/// parent.
 fn embedded(field: &Field) -> Option<&'static Message> {
     match field {
-        Field { json: "", kind: Kind::Message(inner), .. } => Some(inner),
+        Field { json: "", kind: FieldType::Message(inner), .. } => Some(inner),
         _ => None,
     }
 }
@@ -90,31 +92,35 @@ fn flatten(message: &'static Message, fields: &mut Vec<&'static Field>) {
     }
 }
 
-fn places(message: &'static Message, sorted: &[&'static Field]) -> Box<[Place]> {
-    let place = |field: &Field| match embedded(field) {
-        Some(inner) => Place::Embedded(inner, places(inner, sorted)),
-        None => Place::Member(sorted.partition_point(|other| other.json < field.json) as u16),
+fn positions(message: &'static Message, sorted: &[&'static Field]) -> Box<[FieldPosition]> {
+    let position = |field: &Field| match embedded(field) {
+        Some(inner) => FieldPosition::Embedded(inner, positions(inner, sorted)),
+        None => {
+            FieldPosition::Member(sorted.partition_point(|other| other.json < field.json) as u16)
+        }
     };
-    message.fields.iter().map(place).collect()
+    message.fields.iter().map(position).collect()
 }
 
 fn read<'b>(
     message: &'static Message,
-    places: &[Place],
+    positions: &[FieldPosition],
     bytes: &'b [u8],
     fields_max: usize,
-    found: &mut Vec<(u16, Raw<'b>)>,
+    wire_fields: &mut Vec<(u16, WireValue<'b>)>,
 ) -> Result<(), Error> {
     let mut reader = Reader::new(bytes);
-    while let Some((tag, raw)) = reader.field()? {
+    while let Some((tag, raw)) = reader.next_field()? {
         let Ok(index) = message.fields.binary_search_by_key(&tag, |f| f.tag) else { continue };
-        match (&places[index], raw) {
-            (Place::Member(_), _) if found.len() >= fields_max => return Err(Error::TooManyValues),
-            (Place::Member(place), _) => found.push((*place, raw)),
-            (Place::Embedded(inner, places), Raw::Bytes(bytes)) => {
-                read(inner, places, bytes, fields_max, found)?;
+        match (&positions[index], raw) {
+            (FieldPosition::Member(_), _) if wire_fields.len() >= fields_max => {
+                return Err(Error::TooManyValues);
             }
-            (Place::Embedded(inner, _), _) => {
+            (FieldPosition::Member(position), _) => wire_fields.push((*position, raw)),
+            (FieldPosition::Embedded(inner, positions), WireValue::Bytes(bytes)) => {
+                read(inner, positions, bytes, fields_max, wire_fields)?;
+            }
+            (FieldPosition::Embedded(inner, _), _) => {
                 let (message, wire_type) = (message.name, raw.wire_type());
                 return Err(Error::WireType { message, field: inner.short_name(), wire_type });
             }

@@ -1,9 +1,9 @@
-//! The few fields of an object's `ObjectMeta` that are read or set on the wire, without a message
-//! table. The numbers are those of Kubernetes' `generated.proto`.
+//! Reads and sets a few `ObjectMeta` fields directly in encoded protobuf, without a descriptor. The
+//! field numbers come from Kubernetes' `generated.proto`.
 
 use super::Error;
-use super::wire::{Raw, Reader, put_bytes};
-use crate::json::Scanned;
+use super::wire::{Reader, WireValue, put_bytes};
+use crate::json::MetaSummary;
 
 /// The field that holds an object's metadata.
 const METADATA: u32 = 1;
@@ -12,7 +12,7 @@ const DELETION_TIMESTAMP: u32 = 9;
 const LABELS: u32 = 11;
 const ANNOTATIONS: u32 = 12;
 
-/// Wire bytes that set `resourceVersion` and an annotation when they are appended to an object's.
+/// Returns bytes that set `resourceVersion` and one annotation when appended to an encoded object.
 pub fn server_fields(resource_version: &str, (key, value): (&str, &str)) -> Vec<u8> {
     let [mut annotation, mut metadata, mut object] = [const { Vec::new() }; 3];
     put_bytes(&mut annotation, 1, key.as_bytes());
@@ -23,21 +23,21 @@ pub fn server_fields(resource_version: &str, (key, value): (&str, &str)) -> Vec<
     object
 }
 
-/// Reads the labels of an object, and whether it is being deleted.
+/// Reads an object's labels and whether it is being deleted.
 ///
 /// # Errors
-/// The bytes are not a valid object.
-pub fn scan(object: &[u8]) -> Result<Scanned, Error> {
-    let mut out = Scanned::default();
+/// Fails if the bytes are not a valid object.
+pub fn scan(object: &[u8]) -> Result<MetaSummary, Error> {
+    let mut out = MetaSummary::default();
     let mut labels = Vec::new();
     let mut fields = Reader::new(object);
-    while let Some((tag, raw)) = fields.field()? {
-        let (METADATA, Raw::Bytes(metadata)) = (tag, raw) else { continue };
+    while let Some((tag, raw)) = fields.next_field()? {
+        let (METADATA, WireValue::Bytes(metadata)) = (tag, raw) else { continue };
         let mut fields = Reader::new(metadata);
-        while let Some((tag, raw)) = fields.field()? {
+        while let Some((tag, raw)) = fields.next_field()? {
             match (tag, raw) {
-                (DELETION_TIMESTAMP, Raw::Bytes(time)) => out.deleting = !time.is_empty(),
-                (LABELS, Raw::Bytes(label)) => labels.push(read_label(label)?),
+                (DELETION_TIMESTAMP, WireValue::Bytes(time)) => out.deleting = !time.is_empty(),
+                (LABELS, WireValue::Bytes(label)) => labels.push(read_label(label)?),
                 _ => {}
             }
         }
@@ -53,8 +53,8 @@ pub fn scan(object: &[u8]) -> Result<Scanned, Error> {
 fn read_label(entry: &[u8]) -> Result<(Box<str>, Box<str>), Error> {
     let (mut key, mut value) = (Box::default(), Box::default());
     let mut fields = Reader::new(entry);
-    while let Some((tag, raw)) = fields.field()? {
-        let Raw::Bytes(text) = raw else { continue };
+    while let Some((tag, raw)) = fields.next_field()? {
+        let WireValue::Bytes(text) = raw else { continue };
         match tag {
             1 => key = String::from_utf8_lossy(text).into(),
             2 => value = String::from_utf8_lossy(text).into(),

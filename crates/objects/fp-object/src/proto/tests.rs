@@ -1,4 +1,4 @@
-//! The engine over a message of its own; the built-in messages are tested in fp-builtin.
+//! Tests the codec with test-only descriptors. The built-in descriptors are tested in `fp-builtin`.
 
 use expect_test::{Expect, expect};
 use serde_json::json;
@@ -10,34 +10,34 @@ static OWNER: Message = Message {
     name: "test.v1.Owner",
     type_meta: false,
     fields: &[
-        Field::plain(1, 0, "name", Kind::String),
-        Field::list(2, 1, "children", Kind::Message(&OWNER)).omit(),
+        Field::plain(1, 0, "name", FieldType::String),
+        Field::list(2, 1, "children", FieldType::Message(&OWNER)).omit(),
     ],
 };
 
 static INLINE: Message = Message {
     name: "test.v1.Inline",
     type_meta: false,
-    fields: &[Field::plain(1, 0, "scope", Kind::String).omit()],
+    fields: &[Field::plain(1, 0, "scope", FieldType::String).omit()],
 };
 
 static THING: Message = Message {
     name: "test.v1.Thing",
     type_meta: true,
     fields: &[
-        Field::plain(1, 3, "", Kind::Message(&INLINE)),
-        Field::plain(2, 1, "made", Kind::Time),
-        Field::pointer(3, 2, "seen", Kind::MicroTime).omit(),
-        Field::plain(4, 4, "count", Kind::Int32),
-        Field::pointer(5, 5, "limit", Kind::Double).omit(),
-        Field::map(6, 6, "data", Kind::Bytes).omit(),
-        Field::map(7, 7, "extra", Kind::Strings).omit(),
-        Field::list(8, 8, "sizes", Kind::Int64).omit(),
-        Field::plain(9, 9, "owner", Kind::Message(&OWNER)).omit(),
-        Field::pointer(10, 10, "any", Kind::RawExtension).omit(),
-        Field::plain(11, 11, "quantity", Kind::Quantity).omit(),
-        Field::plain(12, 12, "verbs", Kind::Strings),
-        Field::plain(200, 13, "far", Kind::Bool).omit(),
+        Field::plain(1, 3, "", FieldType::Message(&INLINE)),
+        Field::plain(2, 1, "made", FieldType::Time),
+        Field::pointer(3, 2, "seen", FieldType::MicroTime).omit(),
+        Field::plain(4, 4, "count", FieldType::Int32),
+        Field::pointer(5, 5, "limit", FieldType::Double).omit(),
+        Field::map(6, 6, "data", FieldType::Bytes).omit(),
+        Field::map(7, 7, "extra", FieldType::Strings).omit(),
+        Field::list(8, 8, "sizes", FieldType::Int64).omit(),
+        Field::plain(9, 9, "owner", FieldType::Message(&OWNER)).omit(),
+        Field::pointer(10, 10, "any", FieldType::RawExtension).omit(),
+        Field::plain(11, 11, "quantity", FieldType::Quantity).omit(),
+        Field::plain(12, 12, "verbs", FieldType::Strings),
+        Field::plain(200, 13, "far", FieldType::Bool).omit(),
     ],
 };
 
@@ -45,18 +45,19 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|b| format!("{b:02x}")).collect::<Vec<_>>().join(" ")
 }
 
-/// A JSON object in; its conformed form, unknown members, wire form and Go's JSON out.
+/// Normalizes and round-trips `object`, then compares its JSON, wire bytes and unknown members with
+/// `expected`.
 fn check(object: serde_json::Value, expected: Expect) {
     let object = object.as_object().expect("an object").clone();
     let mut unknown = Vec::new();
     let text = match conform(&THING, &object, &mut unknown) {
         Ok(conformed) => {
-            let wire = encode(&THING, &conformed).expect("what conforms encodes");
-            let mut back = decode(&THING, &wire).expect("what was encoded decodes");
+            let wire = encode(&THING, &conformed).expect("a normalized object can be encoded");
+            let mut decoded = decode(&THING, &wire).expect("an encoded object can be decoded");
             for key in ["kind", "apiVersion"] {
-                back.extend(conformed.get(key).map(|v| (key.to_owned(), v.clone())));
+                decoded.extend(conformed.get(key).map(|v| (key.to_owned(), v.clone())));
             }
-            assert_eq!(back, conformed);
+            assert_eq!(decoded, conformed);
             let json = String::from_utf8(to_json(&THING, &conformed)).expect("JSON is UTF-8");
             format!("{json}\n{}\nunknown: {unknown:?}", hex(&wire))
         }
@@ -66,7 +67,7 @@ fn check(object: serde_json::Value, expected: Expect) {
 }
 
 #[test]
-fn zero_values_are_written_as_go_writes_them() {
+fn encodes_zero_values_like_go() {
     check(
         json!({}),
         expect![[r#"
@@ -77,7 +78,7 @@ fn zero_values_are_written_as_go_writes_them() {
 }
 
 #[test]
-fn values_take_their_printed_form() {
+fn normalizes_values() {
     check(
         json!({
             "kind": "Thing", "apiVersion": "test/v1", "scope": "a<b",
@@ -94,7 +95,7 @@ fn values_take_their_printed_form() {
 }
 
 #[test]
-fn wrong_types_are_gos_errors() {
+fn type_errors_match_go() {
     for (object, expected) in [
         (
             json!({"count": "1"}),
@@ -162,7 +163,7 @@ fn wrong_types_are_gos_errors() {
 }
 
 #[test]
-fn unknown_members_are_named_with_their_path() {
+fn reports_paths_of_unknown_members() {
     let object =
         json!({"owner": {"x": 1, "children": [{"name": "a"}, {"y": {"z": 1}}]}, "spec": {}});
     let mut unknown = Vec::new();
@@ -171,7 +172,7 @@ fn unknown_members_are_named_with_their_path() {
 }
 
 #[test]
-fn hostile_bytes_are_errors() {
+fn rejects_malformed_bytes() {
     let deep = {
         let mut bytes = Vec::new();
         for _ in 0..=DEPTH_MAX {
@@ -204,10 +205,10 @@ fn hostile_bytes_are_errors() {
     check(&OWNER, b"\x00\x01", expect!["proto: illegal tag 0"]);
     check(&OWNER, b"\x0b\x0c", expect!["proto: illegal tag 11"]);
     check(&OWNER, &deep, expect!["exceeded the nesting limit of 200 messages"]);
-    // Unknown fields of every wire type are passed over; invalid UTF-8 shows as Go shows it.
+    // Unknown fields of every wire type are skipped. Invalid UTF-8 becomes U+FFFD, as in Go.
     let unknown = b"\x18\x01\x21\0\0\0\0\0\0\0\0\x2a\x01x\x35\0\0\0\0\x0a\x01\xff";
     check(&OWNER, unknown, expect![[r#"{"name":"�"}"#]]);
-    // A packed list, and times beyond the calendar.
+    // A packed list, then out-of-range timestamps.
     check(
         &THING,
         b"\x42\x03\x01\xac\x02",
@@ -225,9 +226,10 @@ fn hostile_bytes_are_errors() {
     );
 }
 
-/// Of what a body may be, each few bytes make a list's item, a map's entry, a value of raw JSON.
+/// A few bytes on the wire can produce a list item or a raw JSON value, so a body within the size
+/// limit could otherwise use a lot of memory.
 #[test]
-fn few_bytes_do_not_become_much_memory() {
+fn limits_memory_amplification() {
     let nested = |tag, inner: &[u8]| {
         let mut out = Vec::new();
         wire::put_bytes(&mut out, tag, inner);
@@ -243,19 +245,20 @@ fn few_bytes_do_not_become_much_memory() {
         raw(format!("[{}0]", r#"{"":0},"#.repeat(n))),
     ] {
         assert_eq!(decode_body(&THING, &bytes), Err(Error::TooManyValues));
-        assert!(decode(&THING, &bytes).is_ok(), "what is stored is read");
+        assert!(decode(&THING, &bytes).is_ok(), "the limit should not apply to stored objects");
     }
     assert!(decode_body(&THING, &owners(10_000)).is_ok());
     assert!(decode_body(&THING, &raw(format!("[{}0]", r#"{"a":{}},"#.repeat(10_000)))).is_ok());
 }
 
-/// The fuzz target found the first: a zero that was left out once it had been written.
+/// Regression test from fuzzing: an out-of-range time was decoded as null, but omitted after a
+/// round trip.
 #[test]
-fn times_without_a_year_are_zero() {
+fn out_of_range_times_are_zero() {
     static MADE: Message = Message {
         name: "test.v1.Made",
         type_meta: false,
-        fields: &[Field::plain(2, 0, "made", Kind::Time).omit()],
+        fields: &[Field::plain(2, 0, "made", FieldType::Time).omit()],
     };
     for seconds in [i64::MAX, i64::MIN, -62_167_219_201, 253_402_300_800] {
         let mut time = Vec::new();
@@ -267,7 +270,7 @@ fn times_without_a_year_are_zero() {
 }
 
 #[test]
-fn envelope_lists_and_frames() {
+fn envelopes_and_frames() {
     let raw = encode(&OWNER, json!({"name": "a"}).as_object().unwrap()).unwrap();
     let wrapped = wrap("test/v1", "Owner", &raw);
     expect!["6b 38 73 00 0a 10 0a 07 74 65 73 74 2f 76 31 12 05 4f 77 6e 65 72 12 03 0a 01 61 1a 00 22 00"]

@@ -1,4 +1,4 @@
-//! The protobuf wire: varints, tags and length-delimited values.
+//! Protobuf wire format primitives: varints, tags and length-delimited values.
 
 use super::Error;
 
@@ -30,8 +30,9 @@ pub fn put_int(out: &mut Vec<u8>, tag: u32, value: i64) {
     put_varint(out, value as u64);
 }
 
-/// Writes a length-delimited field whose body `write` appends. The length goes in afterwards: most
-/// bodies are short, so moving them by a byte or two costs less than measuring twice.
+/// Writes a length-delimited field whose body is appended by `write`. The length is filled in
+/// afterwards. Most bodies are short, so occasionally shifting one is cheaper than measuring each
+/// in advance.
 pub fn put_nested<E>(
     out: &mut Vec<u8>,
     tag: u32,
@@ -52,16 +53,16 @@ pub fn put_nested<E>(
     Ok(())
 }
 
-/// One field's value as it stands on the wire.
+/// An uninterpreted field value.
 #[derive(Clone, Copy, Debug)]
-pub enum Raw<'a> {
+pub enum WireValue<'a> {
     Varint(u64),
     Fixed64(u64),
     Bytes(&'a [u8]),
     Fixed32,
 }
 
-impl Raw<'_> {
+impl WireValue<'_> {
     pub fn wire_type(&self) -> u8 {
         match self {
             Self::Varint(_) => VARINT,
@@ -72,7 +73,7 @@ impl Raw<'_> {
     }
 }
 
-/// Reads fields one after another.
+/// A sequential reader over the fields of an encoded message.
 pub struct Reader<'a> {
     bytes: &'a [u8],
 }
@@ -82,8 +83,8 @@ impl<'a> Reader<'a> {
         Self { bytes }
     }
 
-    /// The next field's tag and value; `None` at the end.
-    pub fn field(&mut self) -> Result<Option<(u32, Raw<'a>)>, Error> {
+    /// Returns the next field's tag and value, or `None` at the end of the input.
+    pub fn next_field(&mut self) -> Result<Option<(u32, WireValue<'a>)>, Error> {
         if self.bytes.is_empty() {
             return Ok(None);
         }
@@ -93,17 +94,17 @@ impl<'a> Reader<'a> {
             return Err(Error::Tag(0));
         }
         let raw = match head as u8 & 7 {
-            VARINT => Raw::Varint(self.varint()?),
+            VARINT => WireValue::Varint(self.varint()?),
             FIXED64 => {
                 let bytes = self.take(8)?.try_into().expect("eight bytes were taken");
-                Raw::Fixed64(u64::from_le_bytes(bytes))
+                WireValue::Fixed64(u64::from_le_bytes(bytes))
             }
             BYTES => {
                 let len = usize::try_from(self.varint()?).map_err(|_| Error::Overflow)?;
-                Raw::Bytes(self.take(len)?)
+                WireValue::Bytes(self.take(len)?)
             }
-            FIXED32 => self.take(4).map(|_| Raw::Fixed32)?,
-            // Groups are not part of any Kubernetes message, not even of an unknown field.
+            FIXED32 => self.take(4).map(|_| WireValue::Fixed32)?,
+            // Kubernetes never uses groups, so reject them even in unknown fields.
             _ => return Err(Error::Tag(head)),
         };
         Ok(Some((tag, raw)))

@@ -1,11 +1,12 @@
-//! Field selectors: `metadata.name=x,status.phase!=Done` (`apimachinery/pkg/fields/selector.go`).
-//! Which fields a resource has is the caller's business.
+//! Field selectors such as `metadata.name=x,status.phase!=Done`
+//! (`apimachinery/pkg/fields/selector.go`). The caller must check that the resource supports each
+//! field.
 
 use std::fmt;
 
 use super::Error;
 
-/// One term: the field equals the value, or not.
+/// A single `field=value` or `field!=value` term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldTerm {
     pub field: String,
@@ -13,14 +14,15 @@ pub struct FieldTerm {
     pub equals: bool,
 }
 
-/// All terms, and'ed, in the order of their text. The default selects everything.
+/// A sorted list of terms that must all match. The default selects everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FieldSelector {
     terms: Vec<FieldTerm>,
 }
 
 impl FieldSelector {
-    /// Reads the `fieldSelector` of a query. In a value `\`, `,` and `=` are escaped by `\`.
+    /// Parses a `fieldSelector` query parameter. In values, `\`, `,` and `=` must be escaped with
+    /// `\`.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut parts = split_terms(text);
         parts.sort_unstable();
@@ -39,17 +41,18 @@ impl FieldSelector {
         &self.terms
     }
 
-    /// Selects everything.
+    /// Returns `true` if the selector matches everything.
     pub fn is_empty(&self) -> bool {
         self.terms.is_empty()
     }
 
-    /// `value_of` gives a field's value, empty where the object has none.
+    /// Returns whether all terms match. `value_of` must return a field's value, or an empty string
+    /// if it is unset.
     pub fn matches<'a>(&self, mut value_of: impl FnMut(&str) -> std::borrow::Cow<'a, str>) -> bool {
         self.terms.iter().all(|t| (value_of(&t.field) == t.value) == t.equals)
     }
 
-    /// The value that `field` must have, if a term demands one.
+    /// Returns the exact value that the selector requires for `field`, if any.
     pub fn requires_exact(&self, field: &str) -> Option<&str> {
         self.terms.iter().find(|t| t.equals && t.field == field).map(|t| t.value.as_str())
     }
@@ -71,7 +74,7 @@ fn escape(value: &str) -> String {
     value.replace('\\', "\\\\").replace(',', "\\,").replace('=', "\\=")
 }
 
-/// Splits at commas that no backslash precedes.
+/// Splits at unescaped commas.
 fn split_terms(text: &str) -> Vec<&str> {
     let mut out = Vec::new();
     let (mut from, mut escaped) = (0, false);

@@ -1,5 +1,5 @@
-//! Label selectors: requirements, compiled to one rule per key, so that ten thousand terms cost an
-//! object no more than its own labels.
+//! Label selectors. Requirements are compiled into one rule per key, so matching takes one lookup
+//! per label even if the selector has thousands of terms.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,26 +11,26 @@ use crate::meta::Meta;
 use crate::object_meta::validate_labels;
 use crate::{Object, Value, names};
 
-/// All requirements, and'ed. The default selects everything.
+/// A set of requirements that must all match. The default selects everything.
 #[derive(Clone, Debug, Default)]
 pub struct LabelSelector {
-    /// An absent `LabelSelector` object selects nothing.
-    nothing: bool,
+    /// Set for a missing `LabelSelector` object, which selects nothing.
+    matches_nothing: bool,
     /// Sorted by key.
     requirements: Vec<Requirement>,
     rules: BTreeMap<String, Rule>,
-    /// How many keys of `rules` an object must have.
+    /// The number of keys in `rules` that an object must have.
     n_required: usize,
 }
 
-/// What all requirements on one key say together.
+/// The combined requirements for one key.
 #[derive(Clone, Debug, Default)]
 struct Rule {
     required: bool,
-    banned: bool,
-    /// Sorted; the value must be among them.
+    must_be_absent: bool,
+    /// The sorted list of allowed values, or `None` to allow any.
     allowed: Option<Vec<String>>,
-    /// Sorted; the value may not be among them.
+    /// The sorted list of excluded values.
     denied: Vec<String>,
     greater_than: Option<i64>,
     less_than: Option<i64>,
@@ -42,16 +42,16 @@ impl LabelSelector {
     }
 
     pub fn nothing() -> Self {
-        Self { nothing: true, ..Self::default() }
+        Self { matches_nothing: true, ..Self::default() }
     }
 
-    /// Reads the `labelSelector` of a query: `a=b,c!=d,e in (x,y),f notin (z),g,!h,n>1`.
+    /// Parses a `labelSelector` query parameter: `a=b,c!=d,e in (x,y),f notin (z),g,!h,n>1`.
     pub fn parse(text: &str) -> Result<Self, Error> {
         parse::requirements(text).map(Self::new)
     }
 
-    /// Compiles a `metav1.LabelSelector` object: none (or null) selects nothing, an empty one
-    /// everything.
+    /// Compiles a `metav1.LabelSelector` object. A missing or null selector matches nothing, and an
+    /// empty one matches everything.
     pub fn from_object(selector: Option<&Value>) -> Result<Self, Error> {
         let Some(selector) = selector.and_then(Value::as_object) else {
             return Ok(Self::nothing());
@@ -97,19 +97,19 @@ impl LabelSelector {
             rule.denied.sort_unstable();
         }
         let n_required = rules.values().filter(|r| r.required).count();
-        Self { nothing: false, requirements, rules, n_required }
+        Self { matches_nothing: false, requirements, rules, n_required }
     }
 
     pub fn requirements(&self) -> &[Requirement] {
         &self.requirements
     }
 
-    /// Selects everything.
+    /// Returns `true` if the selector matches everything.
     pub fn is_empty(&self) -> bool {
-        !self.nothing && self.requirements.is_empty()
+        !self.matches_nothing && self.requirements.is_empty()
     }
 
-    /// Matches labels sorted by key, as the informer keeps them.
+    /// Matches a list of labels sorted by key, as stored in the informer.
     pub fn matches(&self, labels: &[(Box<str>, Box<str>)]) -> bool {
         self.matches_all(labels.iter().map(|(k, v)| (&**k, &**v)))
     }
@@ -123,8 +123,8 @@ impl LabelSelector {
     }
 
     fn matches_all<'a>(&self, labels: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
-        if self.nothing || self.requirements.is_empty() {
-            return !self.nothing;
+        if self.matches_nothing || self.requirements.is_empty() {
+            return !self.matches_nothing;
         }
         let mut n_found = 0;
         for (key, value) in labels {
@@ -138,7 +138,7 @@ impl LabelSelector {
         n_found == self.n_required
     }
 
-    /// The one value that the first requirement on `key` demands, if it demands one.
+    /// Returns the exact value required by the first requirement on `key`, if any.
     pub fn requires_exact(&self, key: &str) -> Option<&str> {
         let requirement = self.requirements.iter().find(|r| r.key == key)?;
         match (requirement.operator, &requirement.values[..]) {
@@ -150,8 +150,8 @@ impl LabelSelector {
 
 impl fmt::Display for LabelSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, requirement) in self.requirements.iter().enumerate() {
-            write!(f, "{}{requirement}", if at == 0 { "" } else { "," })?;
+        for (index, requirement) in self.requirements.iter().enumerate() {
+            write!(f, "{}{requirement}", if index == 0 { "" } else { "," })?;
         }
         Ok(())
     }
@@ -172,11 +172,10 @@ impl Rule {
             }
             NotIn | NotEquals => self.denied.extend(requirement.values.iter().cloned()),
             Exists => self.required = true,
-            DoesNotExist => self.banned = true,
+            DoesNotExist => self.must_be_absent = true,
             GreaterThan | LessThan => {
                 self.required = true;
-                let bound =
-                    requirement.values[0].parse().expect("checked when the requirement was made");
+                let bound = requirement.values[0].parse().expect("validated in Requirement::new");
                 if requirement.operator == GreaterThan {
                     self.greater_than = Some(self.greater_than.map_or(bound, |b| b.max(bound)));
                 } else {
@@ -188,7 +187,10 @@ impl Rule {
 
     fn allows(&self, value: &str) -> bool {
         let has = |list: &[String]| list.binary_search_by(|v| v.as_str().cmp(value)).is_ok();
-        if self.banned || self.allowed.as_ref().is_some_and(|l| !has(l)) || has(&self.denied) {
+        if self.must_be_absent
+            || self.allowed.as_ref().is_some_and(|l| !has(l))
+            || has(&self.denied)
+        {
             return false;
         }
         if self.greater_than.is_none() && self.less_than.is_none() {
@@ -208,8 +210,8 @@ pub fn validate_label_selector(selector: &Object, path: Path<'_>) -> Vec<FieldEr
         validate_labels(labels, path.child("matchLabels"), &mut out);
     }
     let list_path = path.child("matchExpressions");
-    for (at, expression) in expressions(selector).enumerate() {
-        let path = list_path.index(at);
+    for (index, expression) in expressions(selector).enumerate() {
+        let path = list_path.index(index);
         let (operator, values) = (expression.text("operator"), expression.values());
         match operator {
             "In" | "NotIn" if values.is_empty() => {
@@ -234,10 +236,10 @@ pub fn validate_label_selector(selector: &Object, path: Path<'_>) -> Vec<FieldEr
                 .map(|m| FieldError::invalid(path.child("key"), key, m)),
         );
         let values_path = path.child("values");
-        for (at, value) in values.iter().enumerate() {
+        for (index, value) in values.iter().enumerate() {
             let errors = names::is_label_value(value).into_iter();
             out.extend(
-                errors.map(|m| FieldError::invalid(values_path.index(at), value.as_str(), m)),
+                errors.map(|m| FieldError::invalid(values_path.index(index), value.as_str(), m)),
             );
         }
     }
@@ -377,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn matches_as_kubernetes() {
+    fn matches_like_kubernetes() {
         for (selector, object, want) in [
             ("", "", true),
             ("a", "a=1", true),
@@ -414,7 +416,7 @@ mod tests {
     fn from_objects() {
         let check = |selector: Value, want: &str| {
             let got = match LabelSelector::from_object(Some(&selector)) {
-                Ok(s) if s.nothing => "nothing".into(),
+                Ok(s) if s.matches_nothing => "nothing".into(),
                 Ok(s) => s.to_string(),
                 Err(e) => e.to_string(),
             };
@@ -458,8 +460,8 @@ mod tests {
         assert_eq!(got, [Some("1"), Some("2"), None, None, None]);
     }
 
-    /// Ten thousand terms are read and matched against a thousand objects within the time of a
-    /// request.
+    /// Parsing 10,000 terms and matching them against 1,000 objects must be fast enough for a
+    /// single request.
     #[test]
     fn many_terms_are_cheap() {
         let text: Vec<String> = (0..10_000).map(|i| format!("a!=v{i}")).collect();

@@ -1,4 +1,4 @@
-//! The grammar of label selectors in a query string (`apimachinery/pkg/labels/selector.go`).
+//! Parses the query string syntax of label selectors (`apimachinery/pkg/labels/selector.go`).
 
 use std::collections::BTreeSet;
 
@@ -23,33 +23,33 @@ enum Token {
     OpenParen,
 }
 
-/// What follows a key.
+/// The operators that may follow a key, as listed in error messages.
 const BINARY_OPERATORS: &str = "in, notin, =, ==, !=, gt, lt";
 
-/// Requirements in the order of the text.
+/// Parses a selector and returns its requirements in source order.
 pub(super) fn requirements(text: &str) -> Result<Vec<Requirement>, Error> {
-    Parser { tokens: tokens(text), at: 0 }.parse().map_err(Error)
+    Parser { tokens: tokenize(text), position: 0 }.parse().map_err(Error)
 }
 
-fn tokens(text: &str) -> Vec<(Token, &str)> {
+fn tokenize(text: &str) -> Vec<(Token, &str)> {
     let bytes = text.as_bytes();
     let is_symbol = |b: u8| b"=!(),><".contains(&b);
     let is_space = |b: u8| b" \t\r\n".contains(&b);
     let mut out = Vec::new();
-    let mut at = 0;
-    // A NUL ends the text, as in Go's lexer.
-    while at < bytes.len() && bytes[at] != 0 {
-        if is_space(bytes[at]) {
-            at += 1;
+    let mut position = 0;
+    // A NUL terminates the input, as in Go's lexer.
+    while position < bytes.len() && bytes[position] != 0 {
+        if is_space(bytes[position]) {
+            position += 1;
             continue;
         }
-        let len = if is_symbol(bytes[at]) {
-            1 + usize::from(matches!(&bytes[at..], [b'=' | b'!', b'=', ..]))
+        let len = if is_symbol(bytes[position]) {
+            1 + usize::from(matches!(&bytes[position..], [b'=' | b'!', b'=', ..]))
         } else {
-            let rest = &bytes[at..];
+            let rest = &bytes[position..];
             rest.iter().position(|b| is_symbol(*b) || is_space(*b) || *b == 0).unwrap_or(rest.len())
         };
-        let literal = &text[at..at + len];
+        let literal = &text[position..position + len];
         let token = match literal {
             ")" => Token::CloseParen,
             "," => Token::Comma,
@@ -65,14 +65,14 @@ fn tokens(text: &str) -> Vec<(Token, &str)> {
             _ => Token::Identifier,
         };
         out.push((token, literal));
-        at += len;
+        position += len;
     }
     out
 }
 
 struct Parser<'a> {
     tokens: Vec<(Token, &'a str)>,
-    at: usize,
+    position: usize,
 }
 
 impl<'a> Parser<'a> {
@@ -131,8 +131,8 @@ impl<'a> Parser<'a> {
     }
 
     fn operator(&mut self) -> Result<Operator, String> {
-        let raw = self.tokens.get(self.at).copied().unwrap_or((Token::End, ""));
-        self.at += 1;
+        let raw = self.tokens.get(self.position).copied().unwrap_or((Token::End, ""));
+        self.position += 1;
         Ok(match raw {
             (Token::In, _) => Operator::In,
             (Token::Equals, _) => Operator::Equals,
@@ -155,7 +155,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// `(x,,y)`: sorted, without doubles; an empty place is the empty value.
+    /// Parses a value list such as `(x,,y)` into a set. An omitted value is the empty string.
     fn values(&mut self) -> Result<BTreeSet<&'a str>, String> {
         match self.next() {
             (Token::OpenParen, _) => {}
@@ -203,9 +203,9 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// The next token, `in` and `notin` taken as identifiers.
+    /// Returns the next token without consuming it, treating `in` and `notin` as identifiers.
     fn peek(&self) -> (Token, &'a str) {
-        match self.tokens.get(self.at).copied() {
+        match self.tokens.get(self.position).copied() {
             None => (Token::End, ""),
             Some((Token::In | Token::NotIn, literal)) => (Token::Identifier, literal),
             Some(token) => token,
@@ -214,7 +214,7 @@ impl<'a> Parser<'a> {
 
     fn next(&mut self) -> (Token, &'a str) {
         let token = self.peek();
-        self.at += 1;
+        self.position += 1;
         token
     }
 }

@@ -27,7 +27,8 @@ pub struct Requirement {
 }
 
 impl Requirement {
-    /// Checks key, values and their number. The error is Kubernetes' message.
+    /// Creates a requirement, validating the key, the values and the number of values. Error
+    /// messages match Kubernetes.
     pub fn new(key: &str, operator: Operator, values: Vec<String>) -> Result<Self, String> {
         use Operator::*;
         let (key_path, values_path) = (Path::Root.child("key"), Path::Root.child("values"));
@@ -52,17 +53,18 @@ impl Requirement {
             errors.push(FieldError::invalid(values_path, values.clone(), detail));
         }
         if matches!(operator, GreaterThan | LessThan) {
-            for (at, value) in values.iter().enumerate().filter(|(_, v)| v.parse::<i64>().is_err())
+            for (index, value) in
+                values.iter().enumerate().filter(|(_, v)| v.parse::<i64>().is_err())
             {
                 let detail = "for 'Gt', 'Lt' operators, the value must be an integer";
-                errors.push(FieldError::invalid(values_path.index(at), value.as_str(), detail));
+                errors.push(FieldError::invalid(values_path.index(index), value.as_str(), detail));
             }
         }
-        for (at, value) in values.iter().enumerate() {
+        for (index, value) in values.iter().enumerate() {
             let messages = names::is_label_value(value);
             if !messages.is_empty() {
                 errors.push(FieldError::invalid(
-                    values_path.index(at).key(key),
+                    values_path.index(index).key(key),
                     value.as_str(),
                     messages.join("; "),
                 ));

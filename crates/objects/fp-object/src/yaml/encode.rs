@@ -1,18 +1,18 @@
-//! Writing YAML: block style, keys sorted, every text quoted that any YAML reader could take for
-//! something else.
+//! Encodes block-style YAML with sorted keys. Quotes any string that a YAML parser could mistake
+//! for another type.
 
 use super::resolve;
 use crate::{Value, json};
 
-/// How much longer than JSON a document may be before it is written as JSON, which is YAML too: in
-/// block style every line of a deep value carries its indentation.
+/// The maximum size of block output relative to JSON. Indentation can inflate deeply nested values,
+/// so larger documents are written as JSON, which is also valid YAML.
 const BLOCK_FACTOR_MAX: usize = 4;
-const BLOCK_BYTES_FREE: usize = 1 << 20;
-/// A longer key is written behind a `?`, as Go does: YAML lets readers refuse a plain one from
-/// 1,024 characters on.
+const BLOCK_SLACK_BYTES: usize = 1 << 20;
+/// The maximum length of an implicit key. Like Go, we prefix longer keys with `?`, because YAML
+/// parsers may reject implicit keys over 1,024 characters.
 const SIMPLE_KEY_BYTES_MAX: usize = 128;
 
-/// A value as a YAML document, with a newline at its end.
+/// Encodes a value as a YAML document with a trailing newline.
 pub fn to_string(value: &Value) -> String {
     let is_block = match value {
         Value::Object(map) => !map.is_empty(),
@@ -20,25 +20,25 @@ pub fn to_string(value: &Value) -> String {
         _ => false,
     };
     if is_block {
-        let max = json::length(value) * BLOCK_FACTOR_MAX + BLOCK_BYTES_FREE;
-        let mut writer = Writer { out: String::new(), max };
+        let max = json::encoded_len(value) * BLOCK_FACTOR_MAX + BLOCK_SLACK_BYTES;
+        let mut writer = YamlWriter { out: String::new(), max };
         writer.block(value, 0);
         if !writer.is_full() {
             return writer.out;
         }
     }
-    let mut out = flow(value);
+    let mut out = format_flow(value);
     out.push('\n');
     out
 }
 
-struct Writer {
+struct YamlWriter {
     out: String,
-    /// Nothing is added to a document that is longer.
+    /// The output length beyond which writing stops.
     max: usize,
 }
 
-impl Writer {
+impl YamlWriter {
     fn is_full(&self) -> bool {
         self.out.len() > self.max
     }
@@ -47,34 +47,33 @@ impl Writer {
         self.out.extend(std::iter::repeat_n(' ', indent));
     }
 
-    /// A map or a list that is not empty, its lines indented; the first line's indentation is
-    /// written by the caller.
+    /// Writes a non-empty map or list in block style. The caller indents the first line.
     fn block(&mut self, value: &Value, indent: usize) {
         match value {
             Value::Object(map) => {
-                for (at, (key, value)) in map.iter().enumerate() {
+                for (index, (key, value)) in map.iter().enumerate() {
                     if self.is_full() {
                         return;
                     }
-                    self.pad(if at == 0 { 0 } else { indent });
+                    self.pad(if index == 0 { 0 } else { indent });
                     if key.len() > SIMPLE_KEY_BYTES_MAX {
                         self.out.push_str("? ");
-                        self.out.push_str(&text(key));
+                        self.out.push_str(&format_string(key));
                         self.out.push('\n');
                         self.pad(indent);
                     } else {
-                        self.out.push_str(&text(key));
+                        self.out.push_str(&format_string(key));
                     }
                     self.out.push(':');
                     self.member(value, indent);
                 }
             }
             Value::Array(items) => {
-                for (at, item) in items.iter().enumerate() {
+                for (index, item) in items.iter().enumerate() {
                     if self.is_full() {
                         return;
                     }
-                    self.pad(if at == 0 { 0 } else { indent });
+                    self.pad(if index == 0 { 0 } else { indent });
                     self.out.push('-');
                     self.item(item, indent + 2);
                 }
@@ -83,9 +82,9 @@ impl Writer {
         }
     }
 
-    /// A member's value, after its colon.
+    /// Writes a member's value after its colon.
     fn member(&mut self, value: &Value, indent: usize) {
-        // Lists stand at their key's indentation, as kubectl prints them.
+        // Like kubectl, don't indent a list relative to its key.
         let inner = match value {
             Value::Object(inner) if !inner.is_empty() => indent + 2,
             Value::Array(inner) if !inner.is_empty() => indent,
@@ -96,7 +95,7 @@ impl Writer {
         self.block(value, inner);
     }
 
-    /// A list's item, after its dash.
+    /// Writes a list item after its dash.
     fn item(&mut self, item: &Value, indent: usize) {
         let is_block = match item {
             Value::Object(inner) => !inner.is_empty(),
@@ -110,18 +109,18 @@ impl Writer {
         self.block(item, indent);
     }
 
-    /// A scalar or an empty container after its `:` or `-`, with the end of its line.
+    /// Writes a scalar or empty container after its `:` or `-`, followed by a newline.
     fn scalar(&mut self, value: &Value, indent: usize) {
         match value {
-            Value::String(text) if is_literal(text) => {
-                let keep = if text.ends_with("\n\n") {
+            Value::String(text) if fits_literal_block(text) => {
+                let chomping = if text.ends_with("\n\n") {
                     "+"
                 } else if text.ends_with('\n') {
                     ""
                 } else {
                     "-"
                 };
-                self.out.push_str(&format!(" |{keep}\n"));
+                self.out.push_str(&format!(" |{chomping}\n"));
                 for line in text.strip_suffix('\n').unwrap_or(text).split('\n') {
                     if self.is_full() {
                         return;
@@ -135,15 +134,15 @@ impl Writer {
             }
             _ => {
                 self.out.push(' ');
-                self.out.push_str(&flow(value));
+                self.out.push_str(&format_flow(value));
                 self.out.push('\n');
             }
         }
     }
 }
 
-/// Text of several lines that a literal block holds as it is.
-fn is_literal(text: &str) -> bool {
+/// Returns whether `text` is a multi-line string that a literal block can represent exactly.
+fn fits_literal_block(text: &str) -> bool {
     let is_safe =
         |c: char| c == '\n' || c == '\t' || (' '..='~').contains(&c) || fp_go::is_print(c);
     text.contains('\n')
@@ -153,22 +152,22 @@ fn is_literal(text: &str) -> bool {
         && text.lines().all(|line| line.is_empty() || !line.trim().is_empty())
 }
 
-fn flow(value: &Value) -> String {
+fn format_flow(value: &Value) -> String {
     match value {
-        Value::String(string) => text(string),
-        other => escaped(json::to_string(other)),
+        Value::String(string) => format_string(string),
+        other => escape_forbidden(json::to_string(other)),
     }
 }
 
-/// JSON without the characters that YAML does not allow in a document: they stand in strings only.
-fn escaped(json: String) -> String {
-    let is_refused = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}');
-    if !json.contains(is_refused) {
+/// Escapes the characters that YAML forbids. In JSON, they can only occur inside strings.
+fn escape_forbidden(json: String) -> String {
+    let is_forbidden = |c: char| matches!(c, '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}');
+    if !json.contains(is_forbidden) {
         return json;
     }
     let mut out = String::with_capacity(json.len() + json.len() / 2);
     for c in json.chars() {
-        if is_refused(c) {
+        if is_forbidden(c) {
             out.push_str(&format!("\\u{:04x}", u32::from(c)));
         } else {
             out.push(c);
@@ -177,8 +176,9 @@ fn escaped(json: String) -> String {
     out
 }
 
-/// Plain where that is safe, else quoted as JSON, which YAML's double quotes include.
-fn text(text: &str) -> String {
+/// Formats a string as a plain scalar if that is safe. Otherwise uses JSON quoting, which is valid
+/// YAML.
+fn format_string(text: &str) -> String {
     let is_word = |b: u8| b.is_ascii_alphanumeric() || b"_-./:+=@".contains(&b);
     let starts_ok =
         text.bytes().next().is_some_and(|b| b.is_ascii_alphanumeric() || b == b'_' || b == b'/');
@@ -186,14 +186,15 @@ fn text(text: &str) -> String {
         text.bytes().all(|b| is_word(b) || b == b' ' || b == b',' || b == b'(' || b == b')')
             && !text.ends_with([' ', ':'])
             && !text.contains(": ");
-    // A digit in front may be a date, a time, a base 60 number or an octal to other readers.
+    // Other parsers may read a string with a leading digit as a date, a time, or a base-60 or octal
+    // number.
     let looks_like_number = text.bytes().next().is_some_and(|b| b.is_ascii_digit())
         && (text.contains(':')
             || !text.bytes().any(|b| b.is_ascii_alphabetic() && !b"eExXoObB".contains(&b)));
     if starts_ok && inner_ok && !looks_like_number && !resolve::is_ambiguous(text) {
         text.to_owned()
     } else {
-        escaped(json::to_string(&text))
+        escape_forbidden(json::to_string(&text))
     }
 }
 
@@ -206,9 +207,9 @@ mod tests {
     use super::*;
     use crate::yaml;
 
-    /// Every line of a deep value carries its indentation: this one's would make 200 MiB.
+    /// In block style, these values would need 200 MiB of indentation.
     #[test]
-    fn indentation_does_not_multiply() {
+    fn deep_values_fall_back_to_json() {
         let many = json!(vec![0; 100_000]);
         let deep = (0..1000).fold(many, |value, _| json!([value]));
         let lines = json!("line\n".repeat(100_000));
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn long_keys_are_read_back() {
+    fn long_keys_round_trip() {
         for (n_bytes, mark) in [(128, ""), (129, "? "), (3_000, "? ")] {
             let key = "k".repeat(n_bytes);
             for inner in
@@ -294,7 +295,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn reads_back(value in value()) {
+        fn round_trips(value in value()) {
             let text = to_string(&value);
             prop_assert_eq!(yaml::decode_value(text.as_bytes()).map(|(v, _)| v), Ok(value), "{}", text);
         }

@@ -2,7 +2,7 @@
 
 use crate::json;
 
-/// Why a body is no YAML object. All of them are the client's fault: 400.
+/// A YAML decoding error. All variants are client errors (400).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error("yaml: line {line}: {message}")]
@@ -10,9 +10,9 @@ pub enum Error {
     #[error("yaml: {0}")]
     Value(String),
     #[error("yaml: document contains excessive aliasing")]
-    Aliases,
+    ExcessiveAliasing,
     #[error("yaml: more than one document")]
-    Documents,
+    MultipleDocuments,
     #[error("json: unsupported value: {0}")]
     NotFinite(&'static str),
     #[error(transparent)]

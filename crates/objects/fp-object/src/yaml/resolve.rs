@@ -1,5 +1,4 @@
-//! What a YAML scalar means: the rules of go-yaml v2's `resolve.go`, and what becomes of the result
-//! in JSON.
+//! Resolves YAML scalars to JSON values, following go-yaml v2's `resolve.go`.
 
 use base64::Engine;
 use granit_parser::Tag;
@@ -8,16 +7,17 @@ use serde_json::Number;
 use super::error::Error;
 use crate::Value;
 
-/// The value of a scalar. Only plain ones without a tag are looked into; a tag must fit.
+/// Resolves a scalar. The type is only inferred for plain, untagged scalars. A tagged scalar must
+/// be valid for its tag.
 pub(super) fn scalar(text: &str, is_plain: bool, tag: Option<&Tag>) -> Result<Value, Error> {
     const YAML_PREFIX: &str = "tag:yaml.org,2002:";
     let Some(tag) = tag else {
-        return if is_plain { plain(text) } else { Ok(text.into()) };
+        return if is_plain { resolve_plain(text) } else { Ok(text.into()) };
     };
     let tag = format!("{}{}", tag.handle(), tag.suffix());
     let Some(kind) = tag.strip_prefix(YAML_PREFIX) else { return Ok(text.into()) };
     let resolved = match kind {
-        "bool" | "int" | "float" | "null" => plain(text)?,
+        "bool" | "int" | "float" | "null" => resolve_plain(text)?,
         "binary" => {
             let compact: String = text.split_ascii_whitespace().collect();
             let bytes = base64::engine::general_purpose::STANDARD.decode(compact).ok();
@@ -42,7 +42,7 @@ pub(super) fn scalar(text: &str, is_plain: bool, tag: Option<&Tag>) -> Result<Va
     }
 }
 
-fn plain(text: &str) -> Result<Value, Error> {
+fn resolve_plain(text: &str) -> Result<Value, Error> {
     Ok(match text {
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
             true.into()
@@ -56,24 +56,24 @@ fn plain(text: &str) -> Result<Value, Error> {
             return Err(Error::NotFinite("+Inf"));
         }
         "-.inf" | "-.Inf" | "-.INF" => return Err(Error::NotFinite("-Inf")),
-        _ => number(text).unwrap_or_else(|| text.into()),
+        _ => parse_number(text).unwrap_or_else(|| text.into()),
     })
 }
 
-fn number(text: &str) -> Option<Value> {
+fn parse_number(text: &str) -> Option<Value> {
     match text.as_bytes().first()? {
-        b'.' => is_float(text).then(|| float(text)).flatten(),
+        b'.' => is_float(text).then(|| parse_float(text)).flatten(),
         b'0'..=b'9' | b'+' | b'-' => {
             let text = text.replace('_', "");
-            integer(&text).or_else(|| is_float(&text).then(|| float(&text)).flatten())
+            parse_integer(&text).or_else(|| is_float(&text).then(|| parse_float(&text)).flatten())
         }
         _ => None,
     }
 }
 
-/// `strconv.ParseInt(text, 0, 64)`: decimal, or by prefix binary, octal (`0` alone too) and
-/// hexadecimal. What fits no int64 becomes a float on its way through JSON.
-fn integer(text: &str) -> Option<Value> {
+/// Parses an integer like `strconv.ParseInt(text, 0, 64)`, with the prefixes `0b`, `0o` (or just
+/// `0`) and `0x`. Values above `i64::MAX` become floats, as they do in Go after a JSON round trip.
+fn parse_integer(text: &str) -> Option<Value> {
     let (is_negative, digits) = match text.as_bytes().first()? {
         b'-' => (true, &text[1..]),
         b'+' => (false, &text[1..]),
@@ -96,12 +96,13 @@ fn integer(text: &str) -> Option<Value> {
     }
     match i64::try_from(magnitude) {
         Ok(int) => Some(int.into()),
-        // A sign is not for unsigned numbers: `+9223372036854775808` is a float.
+        // This also covers `+9223372036854775808`, which Go parses as a float because unsigned
+        // integers cannot have a sign.
         Err(_) => Number::from_f64(magnitude as f64).map(Value::Number),
     }
 }
 
-/// `[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?`
+/// Matches `[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?`.
 fn is_float(text: &str) -> bool {
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
@@ -119,8 +120,9 @@ fn is_float(text: &str) -> bool {
     mantissa_ok && exponent.is_none_or(is_digits)
 }
 
-/// A float, or the integer that Go's JSON writes for it. One out of range is no number at all.
-fn float(text: &str) -> Option<Value> {
+/// Parses a float, converting it to an integer if Go's JSON encoder would write one. Returns `None`
+/// if it is out of range.
+fn parse_float(text: &str) -> Option<Value> {
     let float: f64 = text.parse().ok().filter(|f: &f64| f.is_finite())?;
     match fp_go::json_float(float).parse::<i64>() {
         Ok(int) => Some(int.into()),
@@ -128,9 +130,9 @@ fn float(text: &str) -> Option<Value> {
     }
 }
 
-/// Whether plain text would be read as something else than this text.
+/// Returns whether `text` would resolve to something other than a string if it were unquoted.
 pub(super) fn is_ambiguous(text: &str) -> bool {
-    !matches!(plain(text), Ok(Value::String(_)))
+    !matches!(resolve_plain(text), Ok(Value::String(_)))
 }
 
 #[cfg(test)]
@@ -138,7 +140,7 @@ mod tests {
     use crate::json;
     use crate::yaml::decode_value;
 
-    /// Results of `sigs.k8s.io/yaml`.
+    /// The expected values come from `sigs.k8s.io/yaml`.
     #[test]
     fn scalars() {
         for (text, want) in [

@@ -1,4 +1,4 @@
-//! Groups of the Kubernetes community: their CRDs say who approved them
+//! Checks the approval annotation required on CRDs in the protected Kubernetes API groups
 //! (apiextensions `pkg/apihelpers/helpers.go`, `controller/apiapproval`).
 
 use fp_object::Object;
@@ -10,7 +10,7 @@ use super::conditions::Condition;
 const API_APPROVED: &str = "api-approved.kubernetes.io";
 const SEE: &str = "see https://github.com/kubernetes/enhancements/pull/1111";
 
-/// What the approval annotation says.
+/// The state of the approval annotation.
 #[derive(Clone, Copy, PartialEq)]
 enum State {
     Missing,
@@ -43,45 +43,50 @@ fn annotation(crd: &Object) -> &str {
     crd.annotation(API_APPROVED).unwrap_or("")
 }
 
-fn reason(crd: &Object, state: State) -> String {
-    let needs = format!("protected groups must have approval annotation \"{API_APPROVED}\"");
+fn state_message(crd: &Object, state: State) -> String {
+    let requirement = format!("protected groups must have approval annotation \"{API_APPROVED}\"");
     match state {
-        State::Missing => format!("{needs}, {SEE}"),
+        State::Missing => format!("{requirement}, {SEE}"),
         State::Invalid => {
-            format!("{needs} with either a URL or a reason starting with \"unapproved\", {SEE}")
+            format!(
+                "{requirement} with either a URL or a reason starting with \"unapproved\", {SEE}"
+            )
         }
         State::Bypassed => format!("not approved: {}", fp_go::quote(annotation(crd))),
         State::Approved => format!("approved in {}", annotation(crd)),
     }
 }
 
-/// An update may leave a CRD as unapproved as it was.
+/// Validates the approval annotation. An update that leaves its state unchanged is always allowed.
 pub fn validate(crd: &Object, old: Option<&Object>, errors: &mut Vec<FieldError>) {
-    let now = state(crd);
-    if !is_protected(crd) || old.is_some_and(|old| state(old) == now) {
+    let current = state(crd);
+    if !is_protected(crd) || old.is_some_and(|old| state(old) == current) {
         return;
     }
-    let up = Path::Root.child("metadata");
-    let up = up.child("annotations");
-    let path = up.key(API_APPROVED);
-    let why = reason(crd, now);
-    match now {
-        State::Missing => errors.push(FieldError::required(path, why)),
-        State::Invalid => errors.push(FieldError::invalid(path, annotation(crd), why)),
+    let parent = Path::Root.child("metadata");
+    let parent = parent.child("annotations");
+    let path = parent.key(API_APPROVED);
+    let detail = state_message(crd, current);
+    match current {
+        State::Missing => errors.push(FieldError::required(path, detail)),
+        State::Invalid => errors.push(FieldError::invalid(path, annotation(crd), detail)),
         State::Bypassed | State::Approved => {}
     }
 }
 
-/// The condition `KubernetesAPIApprovalPolicyConformant`; `None`: nobody need approve.
+/// Returns the `KubernetesAPIApprovalPolicyConformant` condition, or `None` if the group needs no
+/// approval.
 pub fn condition(crd: &Object) -> Option<Condition> {
-    let now = state(crd);
-    let word = match now {
+    let current = state(crd);
+    let condition_reason = match current {
         State::Missing => "MissingAnnotation",
         State::Invalid => "InvalidAnnotation",
         State::Bypassed => "UnapprovedAnnotation",
         State::Approved => "ApprovedAnnotation",
     };
-    is_protected(crd).then(|| Condition::new(now == State::Approved, word, reason(crd, now)))
+    is_protected(crd).then(|| {
+        Condition::new(current == State::Approved, condition_reason, state_message(crd, current))
+    })
 }
 
 #[cfg(test)]
@@ -92,14 +97,14 @@ mod tests {
 
     #[test]
     fn conditions() {
-        let of = |group: &str, says: &str| {
-            let crd = json!({"metadata": {"annotations": {API_APPROVED: says}}, "spec": {"group": group}});
+        let condition_for = |group: &str, approval: &str| {
+            let crd = json!({"metadata": {"annotations": {API_APPROVED: approval}}, "spec": {"group": group}});
             let crd = crd.as_object().expect("an object");
             condition(crd).map(|c| format!("{} {}: {}", c.status, c.reason, c.message))
         };
-        assert_eq!(of("example.dev", ""), None);
-        assert_eq!(of("notk8s.io", ""), None);
-        for (says, want) in [
+        assert_eq!(condition_for("example.dev", ""), None);
+        assert_eq!(condition_for("notk8s.io", ""), None);
+        for (approval, want) in [
             ("https://a.b/c", "true ApprovedAnnotation: approved in https://a.b/c"),
             ("unapproved, yet", "false UnapprovedAnnotation: not approved: \"unapproved, yet\""),
             (
@@ -111,7 +116,7 @@ mod tests {
                 "false InvalidAnnotation: protected groups must have approval annotation \"api-approved.kubernetes.io\" with either a URL or a reason starting with \"unapproved\", see https://github.com/kubernetes/enhancements/pull/1111",
             ),
         ] {
-            assert_eq!(of("x.k8s.io", says).as_deref(), Some(want));
+            assert_eq!(condition_for("x.k8s.io", approval).as_deref(), Some(want));
         }
     }
 }

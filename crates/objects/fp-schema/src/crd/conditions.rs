@@ -4,7 +4,7 @@ use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-/// `status`, `reason` and `message` of a condition.
+/// The `status`, `reason` and `message` of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     pub status: bool,
@@ -25,7 +25,7 @@ pub(super) fn remove_condition(crd: &mut Object, kind: &str) {
     }
 }
 
-/// Sets a condition; its time changes only with its status.
+/// Sets a condition. `lastTransitionTime` is only updated if the status changes.
 pub fn set_condition(crd: &mut Object, kind: &str, condition: &Condition, now: &str) {
     let status = if condition.status { "True" } else { "False" };
     let mut new = json!({
@@ -36,7 +36,7 @@ pub fn set_condition(crd: &mut Object, kind: &str, condition: &Condition, now: &
     if !list.is_array() {
         *list = json!([]);
     }
-    let list = list.as_array_mut().expect("made a list just above");
+    let list = list.as_array_mut().expect("set to an array above");
     match list.iter_mut().find(|c| c["type"] == kind) {
         None => list.push(new),
         Some(old) => {
@@ -51,7 +51,7 @@ pub fn set_condition(crd: &mut Object, kind: &str, condition: &Condition, now: &
     }
 }
 
-pub fn is_true(crd: &Object, kind: &str) -> bool {
+pub fn is_condition_true(crd: &Object, kind: &str) -> bool {
     let list = crd.at(&["status", "conditions"]).and_then(Value::as_array);
     list.into_iter().flatten().any(|c| c["type"] == kind && c["status"] == "True")
 }

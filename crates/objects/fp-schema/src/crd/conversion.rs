@@ -1,5 +1,5 @@
-//! Conversion webhooks: what a CRD may say of one, and who is called
-//! (apiextensions `validation.go`, apiserver `pkg/util/webhook/validation.go`).
+//! Validates and extracts a CRD's conversion webhook configuration (apiextensions `validation.go`,
+//! apiserver `pkg/util/webhook/validation.go`).
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -10,13 +10,13 @@ use serde_json::json;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::conditions::is_true;
+use super::conditions::is_condition_true;
 use crate::resource::Webhook;
 
-/// The versions of ConversionReview that the server speaks.
+/// The supported ConversionReview versions.
 pub const REVIEW_VERSIONS: [&str; 2] = ["v1", "v1beta1"];
 const NOT_WEBHOOK: &str = "should not be set when strategy is not set to Webhook";
-const FORM: &str = "; desired format: https://host[/path]";
+const URL_FORMAT_HINT: &str = "; desired format: https://host[/path]";
 
 /// Checks `spec.conversion`. `old` is the CRD before an update.
 pub fn validate(crd: &Object, old: Option<&Object>, errors: &mut Vec<FieldError>) {
@@ -37,9 +37,9 @@ pub fn validate(crd: &Object, old: Option<&Object>, errors: &mut Vec<FieldError>
                     config_path,
                     "required when strategy is set to Webhook",
                 )),
-                Some(config) => client_config(config, &config_path, old, errors),
+                Some(config) => validate_client_config(config, &config_path, old, errors),
             }
-            review_versions(versions, old, &versions_path, errors);
+            validate_review_versions(versions, old, &versions_path, errors);
             return;
         }
         "" => errors.push(FieldError::required(strategy, "")),
@@ -54,7 +54,7 @@ pub fn validate(crd: &Object, old: Option<&Object>, errors: &mut Vec<FieldError>
     }
 }
 
-/// Whom the objects of the CRD are sent to, when it says so.
+/// Returns the CRD's conversion webhook, if it has one.
 pub fn webhook(spec: &Object) -> Option<Webhook> {
     let conversion = spec.get("conversion")?.as_object()?;
     if conversion.text(&["strategy"]) != Some("Webhook") {
@@ -71,21 +71,22 @@ pub fn webhook(spec: &Object) -> Option<Webhook> {
         }
         (None, None) => return None,
     };
-    let bundle = bundle(config).unwrap_or_default();
-    // A bundle of nothing but white space is none.
+    let bundle = decode_ca_bundle(config).unwrap_or_default();
+    // Treat a whitespace-only bundle as empty.
     let ca_bundle = if bundle.trim_ascii().is_empty() { Vec::new() } else { bundle };
     let versions = list(conversion.at(&["webhook", "conversionReviewVersions"]));
-    let review_version = versions.iter().filter_map(Value::as_str).find_map(known);
+    let review_version =
+        versions.iter().filter_map(Value::as_str).find_map(supported_review_version);
     Some(Webhook { url, ca_bundle, review_version })
 }
 
-/// What is wrong with the authorities of the CRD's webhook.
+/// Returns an error message if the webhook's CA bundle is invalid.
 pub fn ca_bundle_error(crd: &Object) -> Option<String> {
     let config = crd.at(&["spec", "conversion", "webhook", "clientConfig"])?;
-    bundle_error(&bundle(config)?)
+    bundle_error(&decode_ca_bundle(config)?)
 }
 
-fn known(version: &str) -> Option<&'static str> {
+fn supported_review_version(version: &str) -> Option<&'static str> {
     REVIEW_VERSIONS.into_iter().find(|known| *known == version)
 }
 
@@ -93,7 +94,7 @@ fn list(value: Option<&Value>) -> &[Value] {
     value.and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-fn client_config(
+fn validate_client_config(
     config: &Value,
     path: &Path<'_>,
     old: Option<&Object>,
@@ -102,26 +103,28 @@ fn client_config(
     let url = config.get("url").and_then(Value::as_str);
     let service = config.get("service").and_then(Value::as_object);
     match (url, service) {
-        (Some(text), None) => https_url(text, &path.child("url"), errors),
-        (None, Some(of)) => service_reference(of, &path.child("service"), errors),
+        (Some(text), None) => validate_https_url(text, &path.child("url"), errors),
+        (None, Some(reference)) => {
+            validate_service_reference(reference, &path.child("service"), errors)
+        }
         _ => {
             errors.push(FieldError::required(path, "exactly one of url or service is required"));
         }
     }
-    // Before a CRD is established a bad bundle keeps it from that; later, one that was bad may
-    // stay.
-    let may_be_bad =
-        old.is_none_or(|old| !is_true(old, "Established") || ca_bundle_error(old).is_some());
-    let bundle = bundle(config).filter(|bundle| !bundle.is_empty() && !may_be_bad);
-    if let Some(why) = bundle.and_then(|bundle| bundle_error(&bundle)) {
-        let shown = config["caBundle"].clone();
-        errors.push(FieldError::invalid(path.child("caBundle"), shown, why));
+    // An invalid bundle is accepted if the CRD is not established yet (it then cannot become
+    // established), or if the old bundle was already invalid.
+    let allow_invalid = old
+        .is_none_or(|old| !is_condition_true(old, "Established") || ca_bundle_error(old).is_some());
+    let bundle = decode_ca_bundle(config).filter(|bundle| !bundle.is_empty() && !allow_invalid);
+    if let Some(detail) = bundle.and_then(|bundle| bundle_error(&bundle)) {
+        let reported = config["caBundle"].clone();
+        errors.push(FieldError::invalid(path.child("caBundle"), reported, detail));
     }
 }
 
-fn https_url(text: &str, path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    let mut invalid = |shown: &str, why: String| {
-        errors.push(FieldError::invalid(path, shown, why));
+fn validate_https_url(text: &str, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+    let mut invalid = |reported: &str, detail: String| {
+        errors.push(FieldError::invalid(path, reported, detail));
     };
     let (rest, fragment) = text.split_once('#').unwrap_or((text, ""));
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -129,10 +132,10 @@ fn https_url(text: &str, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     let authority = rest.strip_prefix("//").map_or("", |r| r.split('/').next().unwrap_or(""));
     let (user, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     if scheme != "https" {
-        invalid(scheme, format!("'https' is the only allowed URL scheme{FORM}"));
+        invalid(scheme, format!("'https' is the only allowed URL scheme{URL_FORMAT_HINT}"));
     }
     if host.is_empty() {
-        invalid("", format!("host must be specified{FORM}"));
+        invalid("", format!("host must be specified{URL_FORMAT_HINT}"));
     }
     if !user.is_empty() {
         invalid(user, "user information is not permitted in the URL".to_owned());
@@ -145,21 +148,22 @@ fn https_url(text: &str, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     }
 }
 
-fn service_reference(service: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    // Kubernetes passes the two in the wrong order, so each is missed under the other's name.
-    for (key, shown) in [("namespace", "name"), ("name", "namespace")] {
+fn validate_service_reference(service: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+    // Kubernetes swaps these two arguments, so a missing name is reported as a missing namespace
+    // and vice versa.
+    for (key, reported) in [("namespace", "name"), ("name", "namespace")] {
         if service.text(&[key]).unwrap_or("").is_empty() {
-            errors.push(FieldError::required(path.child(shown), ""));
+            errors.push(FieldError::required(path.child(reported), ""));
         }
     }
     let port = service.get("port").and_then(Value::as_i64).unwrap_or(443);
     if !(1..=65535).contains(&port) {
-        let why = "port is not valid: must be between 1 and 65535, inclusive";
-        errors.push(FieldError::invalid(path.child("port"), port, why));
+        let detail = "port is not valid: must be between 1 and 65535, inclusive";
+        errors.push(FieldError::invalid(path.child("port"), port, detail));
     }
     let text = service.text(&["path"]).unwrap_or("");
-    let mut invalid = |why: String| {
-        errors.push(FieldError::invalid(path.child("path"), text, why));
+    let mut invalid = |detail: String| {
+        errors.push(FieldError::invalid(path.child("path"), text, detail));
     };
     match text {
         "" | "/" => return,
@@ -167,19 +171,19 @@ fn service_reference(service: &Object, path: &Path<'_>, errors: &mut Vec<FieldEr
         _ if !text.starts_with('/') => invalid("must start with a '/'".to_owned()),
         _ => {}
     }
-    let steps: String = text.chars().skip(1).collect();
-    for (at, step) in steps.strip_suffix('/').unwrap_or(&steps).split('/').enumerate() {
-        if step.is_empty() {
-            invalid(format!("segment[{at}] may not be empty"));
+    let segments: String = text.chars().skip(1).collect();
+    for (index, segment) in segments.strip_suffix('/').unwrap_or(&segments).split('/').enumerate() {
+        if segment.is_empty() {
+            invalid(format!("segment[{index}] may not be empty"));
             continue;
         }
-        for why in forms::name_is_dns_subdomain(step, false) {
-            invalid(format!("segment[{at}]: {why}"));
+        for detail in forms::name_is_dns_subdomain(segment, false) {
+            invalid(format!("segment[{index}]: {detail}"));
         }
     }
 }
 
-fn review_versions(
+fn validate_review_versions(
     versions: &[Value],
     old: Option<&Object>,
     path: &Path<'_>,
@@ -190,36 +194,39 @@ fn review_versions(
         return;
     }
     let mut seen: Vec<&str> = Vec::new();
-    for (at, version) in versions.iter().enumerate() {
+    for (index, version) in versions.iter().enumerate() {
         let version = version.as_str().unwrap_or("");
         if seen.contains(&version) {
-            errors.push(FieldError::invalid(path.index(at), version, "duplicate version"));
+            errors.push(FieldError::invalid(path.index(index), version, "duplicate version"));
             continue;
         }
         seen.push(version);
-        for why in forms::is_dns1035_label(version) {
-            errors.push(FieldError::invalid(path.index(at), version, why));
+        for detail in forms::is_dns1035_label(version) {
+            errors.push(FieldError::invalid(path.index(index), version, detail));
         }
     }
-    let before =
+    let old_versions =
         old.map(|old| list(old.at(&["spec", "conversion", "webhook", "conversionReviewVersions"])));
-    let any_known =
-        |list: &[Value]| list.iter().filter_map(Value::as_str).any(|v| known(v).is_some());
-    // Versions that were unknown before may stay so.
-    let required = before.is_none_or(|before| before.is_empty() || any_known(before));
-    if required && !any_known(versions) {
-        let why = format!("must include at least one of {}", REVIEW_VERSIONS.join(", "));
-        errors.push(FieldError::invalid(path, json!(versions), why));
+    let any_supported = |list: &[Value]| {
+        list.iter().filter_map(Value::as_str).any(|v| supported_review_version(v).is_some())
+    };
+    // Don't require a supported version if the old CRD only listed unsupported ones.
+    let required = old_versions
+        .is_none_or(|old_versions| old_versions.is_empty() || any_supported(old_versions));
+    if required && !any_supported(versions) {
+        let detail = format!("must include at least one of {}", REVIEW_VERSIONS.join(", "));
+        errors.push(FieldError::invalid(path, json!(versions), detail));
     }
 }
 
-/// `caBundle`, decoded. What is no base64 is taken for what it is, which is no PEM either.
-fn bundle(config: &Value) -> Option<Vec<u8>> {
+/// Decodes `caBundle`. Invalid base64 is returned unchanged and left to the PEM parser.
+fn decode_ca_bundle(config: &Value) -> Option<Vec<u8>> {
     let text = config.get("caBundle")?.as_str()?;
     Some(STANDARD.decode(text).unwrap_or_else(|_| text.as_bytes().to_vec()))
 }
 
-/// Go's words for a bundle without a certificate (`client-go/transport`, `rootCertPool`).
+/// Returns Go's error message if a non-empty bundle has no valid certificate (`rootCertPool` in
+/// `client-go/transport`).
 fn bundle_error(bundle: &[u8]) -> Option<String> {
     if bundle.is_empty() {
         return None;
@@ -276,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_to_call() {
+    fn validates_client_config() {
         check(
             json!({"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://a.example/x"}}),
             expect![""],
@@ -315,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn authorities() {
+    fn validates_ca_bundle() {
         let hook = |bundle: &str| json!({"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://a", "caBundle": STANDARD.encode(bundle)}});
         let error = |bundle: &str| ca_bundle_error(&crd(hook(bundle))).unwrap_or_default();
         assert_eq!(error(""), "");
@@ -325,7 +332,7 @@ mod tests {
         let other = CERTIFICATE.replace("CERTIFICATE", "PUBLIC KEY");
         assert_eq!(error(&other), format!("{load}: no valid certificate authority data seen"));
 
-        // A new CRD may have it, and is not established with it.
+        // A new CRD may have an invalid bundle, but it does not become established.
         assert_eq!(errors(hook("no PEM"), None), "");
         let (good, bad) = (crd(hook("")), crd(hook("no PEM")));
         assert!(errors(hook("no PEM"), Some(&good)).contains("caBundle: Invalid value"));
@@ -333,21 +340,21 @@ mod tests {
     }
 
     #[test]
-    fn what_is_called() {
-        let called = |webhook: Value| {
+    fn extracts_webhook() {
+        let describe_webhook = |webhook: Value| {
             let crd = crd(webhook);
             let spec = crd["spec"].as_object().expect("a spec");
             let hook = super::webhook(spec).expect("a webhook");
             format!("{} {:?} {}", hook.url, hook.review_version, hook.ca_bundle.len())
         };
         assert_eq!(
-            called(
+            describe_webhook(
                 json!({"conversionReviewVersions": ["v2", "v1beta1", "v1"], "clientConfig": {"url": "https://a/b", "caBundle": STANDARD.encode(" \n")}})
             ),
             "https://a/b Some(\"v1beta1\") 0"
         );
         assert_eq!(
-            called(
+            describe_webhook(
                 json!({"clientConfig": {"service": {"name": "s", "namespace": "n", "path": "/p", "port": 8443}}})
             ),
             "https://s.n.svc:8443/p None 0"

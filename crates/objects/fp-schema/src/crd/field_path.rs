@@ -1,34 +1,35 @@
-//! Simple paths into a schema, `.spec.x['a.b']`, as `selectableFields` and the `fieldPath` of rules
-//! write them (`apiserver/schema/cel/validation.go`, `ValidFieldPath`).
+//! Resolves simple paths such as `.spec.x['a.b']` against a schema. They are used in
+//! `selectableFields` and in the `fieldPath` of rules (`ValidFieldPath` in
+//! `apiserver/schema/cel/validation.go`).
 
 use fp_object::Value;
 
-/// Whether `['name']` may stand in a path.
+/// Whether a path may use the `['name']` notation.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Arrays {
+pub enum ArrayNotation {
     Allowed,
     Forbidden,
 }
 
-pub struct Found<'a> {
+pub struct ResolvedField<'a> {
     pub path: Vec<String>,
     pub schema: &'a Value,
 }
 
-/// The schema that a path leads to.
-pub fn valid_field_path<'a>(
+/// Resolves `path` to its field names and the schema of the field.
+pub fn resolve_field_path<'a>(
     path: &str,
     schema: &'a Value,
-    arrays: Arrays,
-) -> Result<Found<'a>, String> {
+    array_notation: ArrayNotation,
+) -> Result<ResolvedField<'a>, String> {
     const END: &str = "unexpected end of JSON path";
     const NO_FIELD: &str = "does not refer to a valid field";
-    let mut found = Found { path: Vec::new(), schema };
+    let mut resolved = ResolvedField { path: Vec::new(), schema };
     let mut tokens = Tokens(path);
     while let Some(token) = tokens.next() {
         let name = match token {
             "." => tokens.next().ok_or(END)?.to_owned(),
-            "[" if arrays == Arrays::Forbidden => {
+            "[" if array_notation == ArrayNotation::Forbidden => {
                 return Err("array notation is not allowed".into());
             }
             "[" => {
@@ -43,21 +44,21 @@ pub fn valid_field_path<'a>(
             }
             other => return Err(format!("expected [ or . but got: {other}")),
         };
-        let properties = found.schema.get("properties").and_then(Value::as_object);
-        found.schema = match properties.filter(|p| !p.is_empty()) {
+        let properties = resolved.schema.get("properties").and_then(Value::as_object);
+        resolved.schema = match properties.filter(|p| !p.is_empty()) {
             Some(properties) => properties.get(&name).ok_or(NO_FIELD)?,
-            None => found
+            None => resolved
                 .schema
                 .get("additionalProperties")
                 .filter(|a| a.is_object())
                 .ok_or(NO_FIELD)?,
         };
-        found.path.push(name);
+        resolved.path.push(name);
     }
-    Ok(found)
+    Ok(resolved)
 }
 
-/// `.`, `[` and `]` alone, quoted texts whole, and what stands between.
+/// Splits a path into `.`, `[`, `]`, quoted strings and unquoted names.
 struct Tokens<'a>(&'a str);
 
 impl<'a> Iterator for Tokens<'a> {

@@ -1,4 +1,4 @@
-//! From a CRD to the [`ResourceInfo`] that serves it.
+//! Converts a CRD to the [`ResourceInfo`] used to serve it.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -11,29 +11,29 @@ use fp_object::{Object, Value};
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
-use crate::resource::{Cell, Source};
+use crate::resource::{CellSource, SchemaSource};
 use crate::structural::Structural;
-use crate::{Column, Convert, Origin, ResourceInfo, Scale, Scope, VersionInfo};
+use crate::{Column, Converter, Origin, ResourceInfo, Scale, Scope, VersionInfo};
 
-/// The order of Kubernetes' discovery, and without the verbs that a deleted CRD refuses.
+/// The verbs of a custom resource, in Kubernetes' discovery order.
 const VERBS: [&str; 8] =
     ["delete", "deletecollection", "get", "list", "patch", "create", "update", "watch"];
 const TERMINATING_VERBS: [&str; 5] = ["delete", "deletecollection", "get", "list", "watch"];
 
-/// Schemas that are shared; more than these are compiled anew each time.
-const SHARED_MAX: usize = 4096;
+/// The maximum number of cached schemas. Further schemas are compiled separately for each CRD.
+const SCHEMA_CACHE_MAX: usize = 4096;
 
-/// Why a CRD cannot be served.
+/// An error that prevents a CRD from being served.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0} is missing")]
     Missing(&'static str),
 }
 
-/// What serves the CRD's objects. Schemas are compiled when they are first used.
+/// Builds the [`ResourceInfo`] for a CRD. Its schemas are compiled on first use.
 pub fn from_crd(crd: &Object, segment: Segment, origin: Origin) -> Result<ResourceInfo, Error> {
     let spec = crd.get("spec").and_then(Value::as_object).ok_or(Error::Missing("spec"))?;
-    let names = names(crd, spec).ok_or(Error::Missing("spec.names"))?;
+    let names = effective_names(crd, spec).ok_or(Error::Missing("spec.names"))?;
     let name = |key: &str| names.get(key).and_then(Value::as_str).unwrap_or("");
     let list =
         spec.get("versions").and_then(Value::as_array).ok_or(Error::Missing("spec.versions"))?;
@@ -46,7 +46,7 @@ pub fn from_crd(crd: &Object, segment: Segment, origin: Origin) -> Result<Resour
         .iter()
         .position(|(stored, _)| *stored)
         .ok_or(Error::Missing("a storage version"))?;
-    let terminating = crd.is_deleting() || super::conditions::is_true(crd, "Terminating");
+    let terminating = crd.is_deleting() || super::conditions::is_condition_true(crd, "Terminating");
     let group = spec.get("group").and_then(Value::as_str).unwrap_or("");
     let path_segment_names = crd.annotation(VALIDATE_NAME) == Some("path-segment");
     let hash = content_hash(spec, names, &segment, terminating, path_segment_names);
@@ -63,8 +63,8 @@ pub fn from_crd(crd: &Object, segment: Segment, origin: Origin) -> Result<Resour
         } else {
             name("singular").into()
         },
-        short_names: texts(names, "shortNames"),
-        categories: texts(names, "categories"),
+        short_names: string_list(names, "shortNames"),
+        categories: string_list(names, "categories"),
         scope: if spec.get("scope").is_some_and(|s| s == "Namespaced") {
             Scope::Namespaced
         } else {
@@ -79,15 +79,15 @@ pub fn from_crd(crd: &Object, segment: Segment, origin: Origin) -> Result<Resour
         verbs: if terminating { TERMINATING_VERBS.to_vec() } else { VERBS.to_vec() },
         terminating,
         path_segment_names,
-        convert: super::conversion::webhook(spec).map(|hook| Convert::Webhook(Arc::new(hook))),
+        convert: super::conversion::webhook(spec).map(|hook| Converter::Webhook(Arc::new(hook))),
         content_hash: hash,
     })
 }
 
-/// Kubernetes' order of versions, the preferred one first: GA, beta, alpha, each with the highest
-/// number first, then other names by the alphabet (`apimachinery/pkg/version/helpers.go`).
+/// Orders versions by Kubernetes priority: GA, then beta, then alpha, each with the highest number
+/// first. Other names follow alphabetically (`apimachinery/pkg/version/helpers.go`).
 pub fn by_priority(a: &str, b: &str) -> Ordering {
-    match (kube_version(a), kube_version(b)) {
+    match (parse_kube_version(a), parse_kube_version(b)) {
         (Some(a), Some(b)) => b.cmp(&a),
         (Some(_), None) => Ordering::Less,
         (None, Some(_)) => Ordering::Greater,
@@ -95,8 +95,8 @@ pub fn by_priority(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// `v1beta2` as (stability, major, minor).
-fn kube_version(name: &str) -> Option<(u8, u64, u64)> {
+/// Parses a version such as `v1beta2` into (stability, major, minor).
+fn parse_kube_version(name: &str) -> Option<(u8, u64, u64)> {
     let number = |text: &str| {
         let first = text.bytes().next()?;
         if first == b'0' || !text.bytes().all(|b| b.is_ascii_digit()) {
@@ -114,8 +114,8 @@ fn kube_version(name: &str) -> Option<(u8, u64, u64)> {
     Some((2, number(rest)?, 0))
 }
 
-/// Accepted names where there are some, else those asked for.
-fn names<'a>(crd: &'a Object, spec: &'a Object) -> Option<&'a Object> {
+/// Returns the accepted names if there are any, and otherwise the names in `spec`.
+fn effective_names<'a>(crd: &'a Object, spec: &'a Object) -> Option<&'a Object> {
     let accepted = crd.at(&["status", "acceptedNames"]).and_then(Value::as_object);
     let usable =
         accepted.filter(|names| names.get("plural").is_some_and(|p| p.as_str() != Some("")));
@@ -126,11 +126,11 @@ fn version_info(version: &Value) -> VersionInfo {
     let name = version["name"].as_str().unwrap_or("");
     let schema = version.get("schema").and_then(|s| s.get("openAPIV3Schema"));
     let (compiled, openapi) = match schema {
-        None | Some(Value::Null) => (Arc::new(Structural::preserving()), Source::None),
+        None | Some(Value::Null) => (Arc::new(Structural::preserving()), SchemaSource::None),
         Some(schema) => {
-            let structural = shared(schema);
+            let structural = intern_schema(schema);
             let source = structural.source().clone();
-            (structural, Source::Crd(source))
+            (structural, SchemaSource::Crd(source))
         }
     };
     let sub = |name: &str| {
@@ -159,7 +159,7 @@ fn version_info(version: &Value) -> VersionInfo {
     }
 }
 
-/// The version's printer columns; a version without any gets `Age`.
+/// Returns the version's printer columns, defaulting to a single `Age` column.
 fn columns(version: &Value) -> Vec<Column> {
     let list = version["additionalPrinterColumns"].as_array().filter(|l| !l.is_empty());
     let Some(list) = list else {
@@ -169,7 +169,7 @@ fn columns(version: &Value) -> Vec<Column> {
             format: String::new(),
             description: crate::openapi::docs::metadata("creationTimestamp").into(),
             priority: 0,
-            cell: Cell::JsonPath(".metadata.creationTimestamp".into()),
+            cell: CellSource::JsonPath(".metadata.creationTimestamp".into()),
         }];
     };
     let column = |column: &Value| {
@@ -185,28 +185,30 @@ fn columns(version: &Value) -> Vec<Column> {
             format: text("format"),
             description,
             priority: column["priority"].as_i64().and_then(|p| p.try_into().ok()).unwrap_or(0),
-            cell: Cell::JsonPath(path),
+            cell: CellSource::JsonPath(path),
         }
     };
     list.iter().map(column).collect()
 }
 
-/// Schemas by the hash of their JSON, for as long as someone holds them.
-static SHARED: LazyLock<Mutex<HashMap<[u8; 32], Weak<Structural>>>> = LazyLock::new(Mutex::default);
+/// The schemas currently in use, keyed by the hash of their JSON.
+static SCHEMA_CACHE: LazyLock<Mutex<HashMap<[u8; 32], Weak<Structural>>>> =
+    LazyLock::new(Mutex::default);
 
-/// Equal schemas are compiled once, the programs of their rules with them.
-fn shared(schema: &Value) -> Arc<Structural> {
+/// Returns a shared instance of `schema`, so that identical schemas and their rules are compiled
+/// only once.
+fn intern_schema(schema: &Value) -> Arc<Structural> {
     let key: [u8; 32] = Sha256::digest(schema.to_string()).into();
-    let mut shared = SHARED.lock();
-    if let Some(found) = shared.get(&key).and_then(Weak::upgrade) {
-        return found;
+    let mut cache = SCHEMA_CACHE.lock();
+    if let Some(cached) = cache.get(&key).and_then(Weak::upgrade) {
+        return cached;
     }
-    let structural = Arc::new(Structural::serving(Arc::new(schema.clone())));
-    if shared.len() >= SHARED_MAX {
-        shared.retain(|_, weak| weak.strong_count() > 0);
+    let structural = Arc::new(Structural::for_serving(Arc::new(schema.clone())));
+    if cache.len() >= SCHEMA_CACHE_MAX {
+        cache.retain(|_, weak| weak.strong_count() > 0);
     }
-    if shared.len() < SHARED_MAX {
-        shared.insert(key, Arc::downgrade(&structural));
+    if cache.len() < SCHEMA_CACHE_MAX {
+        cache.insert(key, Arc::downgrade(&structural));
     }
     structural
 }
@@ -220,7 +222,7 @@ fn content_hash(
 ) -> u64 {
     let mut hash = Sha256::new();
     for part in [spec, names] {
-        hash.update(serde_json::to_vec(part).expect("JSON has no unprintable value"));
+        hash.update(serde_json::to_vec(part).expect("JSON values are always serializable"));
         hash.update([0]);
     }
     if let Segment::Identity(identity) = segment {
@@ -233,10 +235,10 @@ fn content_hash(
         u8::from(path_names),
     ]);
     let digest: [u8; 32] = hash.finalize().into();
-    u64::from_be_bytes(digest[..8].try_into().expect("eight of thirty-two bytes"))
+    u64::from_be_bytes(digest[..8].try_into().expect("the slice is 8 bytes long"))
 }
 
-fn texts(names: &Object, key: &str) -> Vec<String> {
+fn string_list(names: &Object, key: &str) -> Vec<String> {
     let list = names.get(key).and_then(Value::as_array).into_iter().flatten();
     list.filter_map(Value::as_str).map(str::to_owned).collect()
 }
@@ -269,8 +271,8 @@ mod tests {
     }
 
     #[test]
-    fn makes_an_info() {
-        let info = info(&lamps()).expect("a good CRD");
+    fn builds_resource_info() {
+        let info = info(&lamps()).expect("a valid CRD");
         let versions: Vec<&str> = info.versions.iter().map(|v| &*v.name).collect();
         assert_eq!(versions, ["v1", "v1beta1", "v2alpha1", "foo"]);
         assert_eq!(&*info.storage_version().name, "v1");
@@ -280,7 +282,7 @@ mod tests {
         assert!(info.versions[0].status);
         assert_eq!(info.versions[0].scale.as_ref().expect("scale").spec_replicas, ".spec.n");
         let [a, b] = [0, 1].map(|i| info.versions[i].schema.as_ref().expect("a schema"));
-        assert!(Arc::ptr_eq(a, b), "equal schemas are one");
+        assert!(Arc::ptr_eq(a, b), "identical schemas should be shared");
     }
 
     #[test]
@@ -316,11 +318,11 @@ mod tests {
     }
 
     #[test]
-    fn deletion_takes_verbs_and_changes_the_hash() {
+    fn deletion_removes_verbs_and_changes_hash() {
         let mut crd = lamps();
-        let before = info(&crd).expect("a good CRD").content_hash;
+        let before = info(&crd).expect("a valid CRD").content_hash;
         crd.set_meta("deletionTimestamp", "2024-01-01T00:00:00Z");
-        let after = info(&crd).expect("a good CRD");
+        let after = info(&crd).expect("a valid CRD");
         assert!(after.terminating && !after.verbs.contains(&"create"));
         assert_ne!(before, after.content_hash);
     }

@@ -1,8 +1,8 @@
-//! CRDs that are stored from before schemas had to be structural say so in a condition
-//! (`apiextensions/pkg/controller/nonstructuralschema`).
+//! Computes the `NonStructuralSchema` condition for CRDs stored before structural schemas became
+//! mandatory (`apiextensions/pkg/controller/nonstructuralschema`).
 //!
-//! Deliberately absent: the condition's reason StructuralError, for schemas that cannot even be
-//! read.
+//! The `StructuralError` reason, for schemas that cannot be parsed at all, is deliberately not
+//! implemented.
 
 use fp_go::regexp::Patterns;
 use fp_object::field::{self, FieldError, Path};
@@ -13,7 +13,7 @@ use super::conditions::Condition;
 use super::fields::versions;
 use super::validation::structurality;
 
-/// The condition `NonStructuralSchema`; `None`: all is as it should be.
+/// Returns the `NonStructuralSchema` condition, or `None` if there are no violations.
 pub fn condition(crd: &Object) -> Option<Condition> {
     let spec = Path::Root.child("spec");
     let mut errors = Vec::new();
@@ -21,16 +21,16 @@ pub fn condition(crd: &Object) -> Option<Condition> {
         let path = spec.child("preserveUnknownFields");
         errors.push(FieldError::invalid(path, true, "must be false"));
     }
-    let list = spec.child("versions");
-    for (at, version) in versions(crd).iter().enumerate() {
+    let versions_path = spec.child("versions");
+    for (index, version) in versions(crd).iter().enumerate() {
         let schema = version.get("schema").and_then(|s| s.get("openAPIV3Schema"));
         if let Some(schema) = schema.and_then(Value::as_object) {
-            let version = list.index(at);
-            let of = version.child("schema");
+            let version = versions_path.index(index);
+            let schema_path = version.child("schema");
             errors.extend(structurality::validate(
                 schema,
                 &Patterns::default(),
-                &of.child("openAPIV3Schema"),
+                &schema_path.child("openAPIV3Schema"),
             ));
         }
     }
@@ -45,14 +45,14 @@ mod tests {
 
     #[test]
     fn violations() {
-        let of = |preserve: bool, schema: Value| {
+        let message_for = |preserve: bool, schema: Value| {
             let versions = json!([{"name": "v1", "schema": {"openAPIV3Schema": schema}}]);
             let crd = json!({"spec": {"preserveUnknownFields": preserve, "versions": versions}});
             condition(crd.as_object().expect("an object")).map(|c| c.message)
         };
-        assert_eq!(of(false, json!({"type": "object"})), None);
+        assert_eq!(message_for(false, json!({"type": "object"})), None);
         assert_eq!(
-            of(true, json!({"type": "object", "properties": {"a": {}}})).as_deref(),
+            message_for(true, json!({"type": "object", "properties": {"a": {}}})).as_deref(),
             Some(
                 "[spec.preserveUnknownFields: Invalid value: true: must be false, \
                  spec.versions[0].schema.openAPIV3Schema.properties[a].type: Required value: must \

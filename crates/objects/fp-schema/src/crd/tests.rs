@@ -1,11 +1,11 @@
-//! CRDs in, the errors of their validation out.
+//! Tests for CRD validation.
 
 use expect_test::{Expect, expect};
 use serde_json::json;
 
-use super::names::{Taken, apply, decide};
+use super::names::{TakenNames, apply, decide};
 use super::*;
-/// A good CRD.
+/// Returns a valid CRD.
 fn lamps() -> Value {
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -30,8 +30,8 @@ fn object(value: Value) -> Object {
     }
 }
 
-/// Fills in what a create leaves to defaults.
-fn complete(crd: &mut Object) {
+/// Applies the defaults that a create request would apply.
+fn apply_defaults(crd: &mut Object) {
     let names = crd.map_mut(&["spec", "names"]);
     if let Some(kind) = names.text(&["kind"]).map(str::to_owned) {
         names.entry("singular").or_insert_with(|| kind.to_lowercase().into());
@@ -48,21 +48,21 @@ fn complete(crd: &mut Object) {
     }
 }
 
-/// As a create does: defaults, then validation.
+/// Defaults and validates a CRD as on create, and returns one error per line.
 fn errors(crd: Value) -> String {
     let mut crd = object(crd);
-    complete(&mut crd);
+    apply_defaults(&mut crd);
     validate(&crd).iter().map(|e| format!("{e}\n")).collect()
 }
 
-/// Validates the good CRD after a change.
+/// Applies `change` to the valid CRD and checks the resulting errors.
 fn check(change: impl FnOnce(&mut Value), want: Expect) {
     let mut crd = lamps();
     change(&mut crd);
     want.assert_eq(&errors(crd));
 }
 
-/// Validates the good CRD with another property of `spec`.
+/// Adds a `spec.x` property with the given schema to the valid CRD and checks the resulting errors.
 fn check_property(schema: Value, want: Expect) {
     check(
         |crd| {
@@ -74,12 +74,12 @@ fn check_property(schema: Value, want: Expect) {
 }
 
 #[test]
-fn a_good_one() {
+fn accepts_valid_crd() {
     check(|_| {}, expect![[""]]);
 }
 
 #[test]
-fn an_empty_one() {
+fn rejects_empty_crd() {
     let crd = json!({"metadata": {"name": "xnopresources.nop.example.org"}, "spec": {"group": "nop.example.org", "names": {}}});
     expect![[r#"
         metadata.name: Invalid value: "xnopresources.nop.example.org": must be spec.names.plural+"."+spec.group
@@ -128,7 +128,7 @@ fn names_and_groups() {
         metadata.annotations[api-approved.kubernetes.io]: Required value: protected groups must have approval annotation "api-approved.kubernetes.io", see https://github.com/kubernetes/enhancements/pull/1111
     "#]],
     );
-    // The name of a bound CRD is a uid.
+    // A bound CRD is named after a UID.
     check(
         |crd| {
             crd["metadata"] =
@@ -139,7 +139,7 @@ fn names_and_groups() {
 }
 
 #[test]
-fn versions_of_several() {
+fn validates_multiple_versions() {
     check(
         |crd| {
             let version = crd["spec"]["versions"][0].clone();
@@ -264,7 +264,7 @@ fn lists() {
 }
 
 #[test]
-fn defaults_keep_to_the_schema() {
+fn defaults_must_match_schema() {
     check_property(
         json!({"type": "integer", "default": "a"}),
         expect![[r#"
@@ -316,7 +316,7 @@ fn defaults_within_embedded_metadata() {
 }
 
 #[test]
-fn rules_of_a_schema() {
+fn validates_cel_rules() {
     check_property(
         json!({"type": "string", "x-kubernetes-validations": [{"rule": "self == oldSelf"}]}),
         expect![[""]],
@@ -348,9 +348,9 @@ fn rules_of_a_schema() {
     );
 }
 
-/// Answers of Kubernetes' own validation.
+/// The expected errors come from Kubernetes' own validation.
 #[test]
-fn rules_that_cost_too_much() {
+fn rejects_expensive_rules() {
     check_property(
         json!({"type": "array", "x-kubernetes-validations": [{"rule": "self.all(x, self.all(y, x == y))"}], "items": {
             "type": "string", "x-kubernetes-validations": [{"rule": "self.matches('a+b')"}, {"rule": "self == oldSelf"}]}}),
@@ -378,11 +378,11 @@ fn rules_that_cost_too_much() {
     );
 }
 
-/// What was let in before is not too expensive now.
+/// The per-rule cost limit does not apply to a schema that was already accepted.
 #[test]
-fn rules_of_a_schema_that_stays() {
+fn unchanged_schema_skips_rule_cost_limit() {
     let mut old = object(lamps());
-    complete(&mut old);
+    apply_defaults(&mut old);
     old.set_meta("resourceVersion", "1");
     let property = json!({"type": "string", "x-kubernetes-validations": [{"rule": "self.matches(self + 'a')"}]});
     old["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["x"] = property;
@@ -393,29 +393,29 @@ fn rules_of_a_schema_that_stays() {
     expect![[r#"
         spec.validation.openAPIV3Schema.properties[x].x-kubernetes-validations[0].rule: Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema
         spec.validation.openAPIV3Schema: Forbidden: x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)
-    "#]].assert_eq(&lines(validate_update(&new, &old, Sub::Main)));
+    "#]].assert_eq(&lines(validate_update(&new, &old, Subresource::Main)));
     new["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["y"] =
         json!({"type": "string"});
     expect![[r#"
         spec.validation.openAPIV3Schema.properties[x].x-kubernetes-validations[0].rule: Forbidden: estimated rule cost exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)
         spec.validation.openAPIV3Schema.properties[x].x-kubernetes-validations[0].rule: Forbidden: contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema
         spec.validation.openAPIV3Schema: Forbidden: x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema exceeds budget by factor of more than 100x (try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)
-    "#]].assert_eq(&lines(validate_update(&new, &old, Sub::Main)));
+    "#]].assert_eq(&lines(validate_update(&new, &old, Subresource::Main)));
 }
 
 #[test]
-fn hostile_schemas_are_refused_soon() {
-    let begin = std::time::Instant::now();
+fn rejects_huge_schema_quickly() {
+    let start = std::time::Instant::now();
     let wide: Object = (0..100_000).map(|i| (format!("p{i}"), json!({"type": "string"}))).collect();
-    let built = begin.elapsed();
+    let build_time = start.elapsed();
     let mut crd = lamps();
     crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] = Value::Object(wide);
     expect![[r#"
         spec.validation.openAPIV3Schema: Invalid value: "": must not have more than 20000 properties
     "#]]
     .assert_eq(&errors(crd));
-    // Refusing costs no more than a few times what building the value does.
-    assert!(begin.elapsed() < built * 20 + std::time::Duration::from_millis(100));
+    // Rejecting the schema should not take much longer than building it.
+    assert!(start.elapsed() < build_time * 20 + std::time::Duration::from_millis(100));
 }
 
 #[test]
@@ -431,9 +431,9 @@ fn conversion() {
     );
     let mut crd = lamps();
     crd["spec"]["conversion"] = json!({"strategy": "Webhook", "webhook": {"conversionReviewVersions": ["v1"], "clientConfig": {"url": "https://a", "caBundle": "Cg=="}}});
-    let decided = decide(&object(crd), &Taken::default());
+    let decision = decide(&object(crd), &TakenNames::default());
     assert_eq!(
-        (decided.established.status, &*decided.established.reason),
+        (decision.established.status, &*decision.established.reason),
         (false, "InvalidCABundle")
     );
 }
@@ -442,9 +442,9 @@ fn conversion() {
 fn updates() {
     let mut old = object(lamps());
     old.set_meta("resourceVersion", "1");
-    complete(&mut old);
-    let decided = decide(&old, &Taken::default());
-    apply(&mut old, &decided, "2024-01-01T00:00:00Z");
+    apply_defaults(&mut old);
+    let decision = decide(&old, &TakenNames::default());
+    apply(&mut old, &decision, "2024-01-01T00:00:00Z");
     let mut new = old.clone();
     new["spec"]["scope"] = "Cluster".into();
     new["spec"]["names"]["kind"] = "Lump".into();
@@ -452,7 +452,7 @@ fn updates() {
     new["spec"]["versions"][0]["name"] = "v2".into();
     new.map_mut(&["status"]).insert("storedVersions".into(), json!(["v1", "v2"]));
     let errors: String =
-        validate_update(&new, &old, Sub::Main).iter().map(|e| format!("{e}\n")).collect();
+        validate_update(&new, &old, Subresource::Main).iter().map(|e| format!("{e}\n")).collect();
     expect![[r#"
         spec.scope: Invalid value: "Cluster": field is immutable
         spec.names.kind: Invalid value: "Lump": field is immutable
@@ -463,20 +463,23 @@ fn updates() {
 }
 
 #[test]
-fn conditions_of_names() {
+fn naming_conditions() {
     let mut first = object(lamps());
-    complete(&mut first);
-    let decided = decide(&first, &Taken::default());
-    assert!(apply(&mut first, &decided, "2024-01-01T00:00:00Z"));
+    apply_defaults(&mut first);
+    let decision = decide(&first, &TakenNames::default());
+    assert!(apply(&mut first, &decision, "2024-01-01T00:00:00Z"));
     expect![[r#"{"acceptedNames":{"kind":"Lamp","listKind":"LampList","plural":"lamps","singular":"lamp"},"conditions":[{"lastTransitionTime":"2024-01-01T00:00:00Z","message":"no conflicts found","reason":"NoConflicts","status":"True","type":"NamesAccepted"},{"lastTransitionTime":"2024-01-01T00:00:00Z","message":"the initial names have been accepted","reason":"InitialNamesAccepted","status":"True","type":"Established"}],"storedVersions":["v1"]}"#]]
         .assert_eq(&first["status"].to_string());
-    let again = decide(&first, &Taken::of("home.example.dev", [&first]));
-    assert!(!apply(&mut first, &again, "2025-01-01T00:00:00Z"), "nothing changes twice");
+    let again = decide(&first, &TakenNames::in_group("home.example.dev", [&first]));
+    assert!(
+        !apply(&mut first, &again, "2025-01-01T00:00:00Z"),
+        "applying the same decision again should change nothing"
+    );
 
     let mut second = object(lamps());
     second["spec"]["names"] = json!({"plural": "lights", "kind": "Lamp", "singular": "light", "shortNames": ["lamp", "lt"]});
-    complete(&mut second);
-    let taken = Taken::of("home.example.dev", [&first]);
+    apply_defaults(&mut second);
+    let taken = TakenNames::in_group("home.example.dev", [&first]);
     expect![[r#"
         Some("\"LampList\" is already in use")
         {"plural":"lights","singular":"light"}
@@ -487,11 +490,14 @@ fn conditions_of_names() {
         Value::Object(decide(&second, &taken).accepted),
         decide(&second, &taken).established.reason,
     ));
-    assert_eq!(names::names_conflict(&second, &Taken::of("other.example.dev", [&first])), None);
+    assert_eq!(
+        names::names_conflict(&second, &TakenNames::in_group("other.example.dev", [&first])),
+        None
+    );
 }
 
 #[test]
-fn warns_of_formats() {
+fn warns_about_unrecognized_formats() {
     let mut crd = lamps();
     crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["x"] =
         json!({"type": "string", "format": "quantity"});

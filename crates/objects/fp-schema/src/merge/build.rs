@@ -1,10 +1,10 @@
-//! From OpenAPI to merge types (`kube-openapi/pkg/schemaconv/{openapi,smd}.go`).
+//! Converts OpenAPI schemas to merge types (`kube-openapi/pkg/schemaconv/{openapi,smd}.go`).
 
 use std::collections::HashMap;
 
 use fp_object::{Object, Value};
 
-use super::{Component, Field, List, ListKind, Map, Node, Scalar, Schema, TypeId};
+use super::{ComponentLookup, Field, List, ListKind, Map, Node, Scalar, Schema, TypeId};
 use crate::structural::MAX_DEPTH;
 
 const REF_PREFIX: &str = "#/components/schemas/";
@@ -12,12 +12,12 @@ const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 const QUANTITY: &str = "io.k8s.apimachinery.pkg.api.resource.Quantity";
 const RAW_EXTENSION: &str = "io.k8s.apimachinery.pkg.runtime.RawExtension";
 
-/// The nodes that every schema begins with, in the order of [`TypeId`]'s constants.
-pub fn common() -> Vec<Node> {
+/// Returns the nodes that every schema starts with, in the order of the [`TypeId`] constants.
+pub fn predefined_nodes() -> Vec<Node> {
     let anything = |member: TypeId, atomic: bool| Node {
         scalar: Some(Scalar::Untyped),
         list: Some(List { item: TypeId::ATOMIC, kind: ListKind::Atomic }),
-        map: Some(Map { fields: Box::default(), rest: Some(member), atomic }),
+        map: Some(Map { fields: Box::default(), additional: Some(member), atomic }),
         named: true,
     };
     let scalar = |scalar: Scalar| Node { scalar: Some(scalar), ..Node::default() };
@@ -31,56 +31,57 @@ pub fn common() -> Vec<Node> {
     ]
 }
 
-pub fn custom(schema: &Value, component: Component<'_>) -> Schema {
+pub fn custom(schema: &Value, component: ComponentLookup<'_>) -> Schema {
     let mut builder = Builder::new(component);
     let none = Object::new();
     let schema = schema.as_object().unwrap_or(&none);
-    let root = builder.inline(schema, Around { resource: true, ..Around::default() });
+    let root = builder.inline(schema, Context { is_resource_root: true, ..Context::default() });
     Schema { nodes: builder.nodes, root }
 }
 
-pub fn builtin(name: &str, component: Component<'_>) -> Schema {
+pub fn builtin(name: &str, component: ComponentLookup<'_>) -> Schema {
     let mut builder = Builder::new(component);
     let root = builder.named(name, None);
     Schema { nodes: builder.nodes, root }
 }
 
 struct Builder<'a> {
-    component: Component<'a>,
+    component: ComponentLookup<'a>,
     nodes: Vec<Node>,
-    /// Components by name, and by what a reference says of their map type.
+    /// The components built so far, keyed by name and by the reference's `x-kubernetes-map-type`
+    /// override.
     named: HashMap<(String, Option<bool>), TypeId>,
 }
 
-/// What a schema inherits from where it stands.
+/// The state that a schema inherits from its parent.
 #[derive(Clone, Copy, Default)]
-struct Around {
-    /// Unknown fields are preserved.
-    preserve: bool,
-    /// It is an object's root.
-    resource: bool,
+struct Context {
+    /// Whether unknown fields are preserved.
+    preserve_unknown: bool,
+    /// Whether this is the root of a resource.
+    is_resource_root: bool,
     depth: usize,
 }
 
 impl Builder<'_> {
-    fn new(component: Component<'_>) -> Builder<'_> {
-        Builder { component, nodes: common(), named: HashMap::new() }
+    fn new(component: ComponentLookup<'_>) -> Builder<'_> {
+        Builder { component, nodes: predefined_nodes(), named: HashMap::new() }
     }
 
     fn push(&mut self, node: Node) -> TypeId {
         self.nodes.push(node);
-        TypeId(u32::try_from(self.nodes.len() - 1).expect("a schema has few nodes"))
+        TypeId(u32::try_from(self.nodes.len() - 1).expect("the node count fits in a u32"))
     }
 
-    /// The type of a schema within another one.
-    fn child(&mut self, schema: &Value, around: Around) -> TypeId {
+    /// Builds the type of a nested schema.
+    fn child(&mut self, schema: &Value, context: Context) -> TypeId {
         let Some(schema) = schema.as_object() else { return TypeId::DEDUCED };
-        if around.depth > MAX_DEPTH {
+        if context.depth > MAX_DEPTH {
             return TypeId::DEDUCED;
         }
         match reference(schema) {
             Some(name) => self.named(name, atomic_map(schema)),
-            None => self.inline(schema, Around { resource: false, ..around }),
+            None => self.inline(schema, Context { is_resource_root: false, ..context }),
         }
     }
 
@@ -97,10 +98,10 @@ impl Builder<'_> {
         let Some(schema) = (self.component)(name).and_then(Value::as_object) else {
             return TypeId::DEDUCED;
         };
-        // Known before it is made, as it may refer to itself.
+        // Register the ID before building the node, because the component may refer to itself.
         let id = self.push(Node::default());
         self.named.insert(key, id);
-        let mut node = self.node(schema, Around::default());
+        let mut node = self.node(schema, Context::default());
         node.named = true;
         if let (Some(atomic), Some(map)) = (atomic, &mut node.map) {
             map.atomic = atomic;
@@ -109,8 +110,8 @@ impl Builder<'_> {
         id
     }
 
-    fn inline(&mut self, schema: &Object, around: Around) -> TypeId {
-        let node = self.node(schema, around);
+    fn inline(&mut self, schema: &Object, context: Context) -> TypeId {
+        let node = self.node(schema, context);
         match node {
             Node { scalar: Some(scalar), list: None, map: None, .. } => match scalar {
                 Scalar::Numeric => TypeId::NUMERIC,
@@ -122,12 +123,12 @@ impl Builder<'_> {
         }
     }
 
-    fn node(&mut self, schema: &Object, mut around: Around) -> Node {
-        around.preserve |= is_true(schema, "x-kubernetes-preserve-unknown-fields");
+    fn node(&mut self, schema: &Object, mut context: Context) -> Node {
+        context.preserve_unknown |= is_true(schema, "x-kubernetes-preserve-unknown-fields");
         let mut node = Node::default();
         match schema.get("type").and_then(Value::as_str).unwrap_or("") {
-            "object" => node.map = Some(self.map(schema, around)),
-            "array" => node.list = Some(self.list(schema, around)),
+            "object" => node.map = Some(self.map(schema, context)),
+            "array" => node.list = Some(self.list(schema, context)),
             "integer" | "number" => node.scalar = Some(Scalar::Numeric),
             "boolean" => node.scalar = Some(Scalar::Boolean),
             "string" => {
@@ -137,15 +138,16 @@ impl Builder<'_> {
             }
             _ => {
                 node.scalar = Some(Scalar::Untyped);
-                node.list = Some(self.list(schema, around));
-                node.map = Some(self.map(schema, around));
+                node.list = Some(self.list(schema, context));
+                node.map = Some(self.map(schema, context));
             }
         }
         node
     }
 
-    fn map(&mut self, schema: &Object, around: Around) -> Map {
-        let below = Around { resource: false, depth: around.depth + 1, ..around };
+    fn map(&mut self, schema: &Object, context: Context) -> Map {
+        let child_context =
+            Context { is_resource_root: false, depth: context.depth + 1, ..context };
         let mut fields: Vec<Field> = Vec::new();
         for (name, member) in
             schema.get("properties").and_then(Value::as_object).into_iter().flatten()
@@ -153,11 +155,11 @@ impl Builder<'_> {
             let default = member.get("default").filter(|value| !value.is_null()).cloned();
             fields.push(Field {
                 name: name.as_str().into(),
-                id: self.child(member, below),
+                id: self.child(member, child_context),
                 default,
             });
         }
-        if around.resource || is_true(schema, "x-kubernetes-embedded-resource") {
+        if context.is_resource_root || is_true(schema, "x-kubernetes-embedded-resource") {
             let metadata = self.named(OBJECT_META, None);
             for (name, id) in
                 [("apiVersion", TypeId::STRING), ("kind", TypeId::STRING), ("metadata", metadata)]
@@ -167,20 +169,21 @@ impl Builder<'_> {
             }
         }
         fields.sort_by(|a, b| a.name.cmp(&b.name));
-        let rest = match schema.get("additionalProperties") {
+        let additional = match schema.get("additionalProperties") {
             None | Some(Value::Null) => {
-                (around.preserve || fields.is_empty()).then_some(TypeId::DEDUCED)
+                (context.preserve_unknown || fields.is_empty()).then_some(TypeId::DEDUCED)
             }
             Some(Value::Bool(allowed)) => allowed.then_some(TypeId::DEDUCED),
-            Some(member) => Some(self.child(member, below)),
+            Some(member) => Some(self.child(member, child_context)),
         };
-        Map { fields: fields.into(), rest, atomic: atomic_map(schema).unwrap_or(false) }
+        Map { fields: fields.into(), additional, atomic: atomic_map(schema).unwrap_or(false) }
     }
 
-    fn list(&mut self, schema: &Object, around: Around) -> List {
-        let below = Around { resource: false, depth: around.depth + 1, ..around };
+    fn list(&mut self, schema: &Object, context: Context) -> List {
+        let child_context =
+            Context { is_resource_root: false, depth: context.depth + 1, ..context };
         let item = match schema.get("items") {
-            Some(items @ Value::Object(_)) => self.child(items, below),
+            Some(items @ Value::Object(_)) => self.child(items, child_context),
             _ => TypeId::ATOMIC,
         };
         List { item, kind: list_kind(schema) }
@@ -206,7 +209,8 @@ fn list_kind(schema: &Object) -> ListKind {
     }
 }
 
-/// The component that a schema stands for, also as the one element of an `allOf`.
+/// Returns the name of the component that a schema references, either directly or through a
+/// single-element `allOf`.
 fn reference(schema: &Object) -> Option<&str> {
     let direct = schema.get("$ref").and_then(Value::as_str);
     let found = direct.or_else(|| match schema.get("allOf")?.as_array()?.as_slice() {
@@ -228,18 +232,18 @@ fn is_true(schema: &Object, key: &str) -> bool {
 }
 
 impl Schema {
-    /// Of a custom resource's version, by its `openAPIV3Schema`.
-    pub fn custom(schema: &Value, component: Component<'_>) -> Self {
+    /// Builds the schema of a custom resource version from its `openAPIV3Schema`.
+    pub fn custom(schema: &Value, component: ComponentLookup<'_>) -> Self {
         custom(schema, component)
     }
 
-    /// Of a built-in component.
-    pub fn builtin(name: &str, component: Component<'_>) -> Self {
+    /// Builds the schema of a built-in component.
+    pub fn builtin(name: &str, component: ComponentLookup<'_>) -> Self {
         builtin(name, component)
     }
 
-    /// Of a kind without a schema.
+    /// Returns the fallback for kinds without an OpenAPI schema.
     pub fn deduced() -> Self {
-        Self { nodes: common(), root: TypeId::DEDUCED }
+        Self { nodes: predefined_nodes(), root: TypeId::DEDUCED }
     }
 }

@@ -1,4 +1,4 @@
-//! Schemas of custom resources as merge types.
+//! Tests the conversion of custom resource schemas to merge types.
 
 use expect_test::{Expect, expect};
 use serde_json::json;
@@ -9,28 +9,28 @@ fn no_component(_: &str) -> Option<&'static Value> {
     None
 }
 
-/// One line for each place, members in brackets after their kind.
-fn print(schema: &Schema, id: TypeId, place: &str, depth: usize, out: &mut String) {
+/// Prints one line per path, listing the types allowed there.
+fn print(schema: &Schema, id: TypeId, path: &str, depth: usize, out: &mut String) {
     let node = schema.node(id);
-    let mut forms = Vec::new();
+    let mut types = Vec::new();
     if let Some(scalar) = node.scalar {
-        forms.push(format!("{scalar:?}"));
+        types.push(format!("{scalar:?}"));
     }
     if let Some(list) = &node.list {
-        forms.push(format!("list {:?}", list.kind));
+        types.push(format!("list {:?}", list.kind));
     }
     if let Some(map) = &node.map {
-        forms.push(format!("map atomic={} rest={}", map.atomic, map.rest.is_some()));
+        types.push(format!("map atomic={} rest={}", map.atomic, map.additional.is_some()));
     }
-    out.push_str(&format!("{place}: {}\n", forms.join(" | ")));
+    out.push_str(&format!("{path}: {}\n", types.join(" | ")));
     if depth > 3 || id == TypeId::DEDUCED || id == TypeId::ATOMIC {
         return;
     }
     if let Some(list) = &node.list {
-        print(schema, list.item, &format!("{place}[]"), depth + 1, out);
+        print(schema, list.item, &format!("{path}[]"), depth + 1, out);
     }
     for field in node.map.iter().flat_map(|map| map.fields.iter()) {
-        print(schema, field.id, &format!("{place}.{}", field.name), depth + 1, out);
+        print(schema, field.id, &format!("{path}.{}", field.name), depth + 1, out);
     }
 }
 
@@ -75,7 +75,7 @@ fn extensions_decide_how_lists_and_maps_merge() {
 }
 
 #[test]
-fn what_is_preserved_is_deduced_down_to_the_leaves() {
+fn preserve_unknown_fields_is_inherited() {
     check(
         json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true, "properties": {
             "spec": {"type": "object", "properties": {"x": {"type": "boolean"}}},

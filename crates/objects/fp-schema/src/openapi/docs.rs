@@ -1,5 +1,5 @@
-//! What Kubernetes says of its own types and fields. The texts are part of its answers, and are not
-//! ours: they come from the dependency that ships them.
+//! Kubernetes' descriptions of its own types and fields, which appear in API responses. The text
+//! comes from the `k8s-openapi` crate rather than this repository.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -9,62 +9,63 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{DeleteOptions, ObjectMeta, Status};
 use schemars::{JsonSchema, SchemaGenerator};
 
-/// What a type says of itself and of its fields.
+/// The descriptions of a type and its fields.
 #[derive(Default)]
-pub struct Type {
+pub struct TypeDocs {
     text: String,
     fields: HashMap<String, String>,
 }
 
-static METADATA: LazyLock<Type> = LazyLock::new(Type::of::<ObjectMeta>);
-/// One kind for all: what they say of `apiVersion`, `kind` and `metadata` is the same.
-static OBJECT: LazyLock<Type> = LazyLock::new(Type::of::<ConfigMap>);
-/// It has the metadata of a list.
-static LIST: LazyLock<Type> = LazyLock::new(Type::of::<Status>);
-static OPTIONS: LazyLock<Type> = LazyLock::new(Type::of::<DeleteOptions>);
+static METADATA: LazyLock<TypeDocs> = LazyLock::new(TypeDocs::of::<ObjectMeta>);
+/// Any kind works here, because they all describe `apiVersion`, `kind` and `metadata` identically.
+static OBJECT: LazyLock<TypeDocs> = LazyLock::new(TypeDocs::of::<ConfigMap>);
+/// `Status` is used because it has list metadata.
+static LIST: LazyLock<TypeDocs> = LazyLock::new(TypeDocs::of::<Status>);
+static OPTIONS: LazyLock<TypeDocs> = LazyLock::new(TypeDocs::of::<DeleteOptions>);
 
-/// The description of a field of `metadata`, empty for one that there is not.
+/// Returns the description of a `metadata` field, or an empty string if the field is unknown.
 pub fn metadata(field: &str) -> &'static str {
     METADATA.field(field)
 }
 
-/// The description of `apiVersion`, `kind` or `metadata` of any object.
+/// Returns the description of an object's `apiVersion`, `kind` or `metadata`.
 pub fn object(field: &str) -> &'static str {
     OBJECT.field(field)
 }
 
-/// The description of `apiVersion`, `kind` or `metadata` of any list.
+/// Returns the description of a list's `apiVersion`, `kind` or `metadata`.
 pub fn list(field: &str) -> &'static str {
     LIST.field(field)
 }
 
-/// The description of an option of a delete, empty for any other. `dryRun` says the same wherever
-/// it is.
+/// Returns the description of a delete option, or an empty string for other options. The
+/// description of `dryRun` applies to all verbs.
 pub fn option(name: &str) -> &'static str {
     OPTIONS.field(name)
 }
 
-/// The types that `fill` asks for and those that they refer to, by the name of their component.
-pub fn types(fill: impl FnOnce(&mut SchemaGenerator)) -> HashMap<String, Type> {
+/// Returns the descriptions of the types that `register` adds and the types they reference, keyed
+/// by component name.
+pub fn types(register: impl FnOnce(&mut SchemaGenerator)) -> HashMap<String, TypeDocs> {
     let mut generator = SchemaGenerator::default();
-    fill(&mut generator);
+    register(&mut generator);
     let schemas = generator.take_definitions(false);
-    schemas.into_iter().map(|(name, schema)| (name, Type::read(&schema))).collect()
+    schemas.into_iter().map(|(name, schema)| (name, TypeDocs::from_schema(&schema))).collect()
 }
 
-/// Says it of a schema, unless there is nothing to say.
+/// Sets the `description` of a schema, unless `text` is empty.
 pub fn describe(schema: &mut Value, text: &str) {
     if let Some(schema) = schema.as_object_mut().filter(|_| !text.is_empty()) {
         schema.insert("description".into(), text.into());
     }
 }
 
-impl Type {
+impl TypeDocs {
     fn of<T: JsonSchema>() -> Self {
-        Self::read(T::json_schema(&mut SchemaGenerator::default()).as_value())
+        Self::from_schema(T::json_schema(&mut SchemaGenerator::default()).as_value())
     }
 
-    fn read(schema: &Value) -> Self {
+    fn from_schema(schema: &Value) -> Self {
         let text = |schema: &Value| schema["description"].as_str().unwrap_or("").to_owned();
         let fields = schema["properties"].as_object().into_iter().flatten();
         Self {
@@ -73,12 +74,12 @@ impl Type {
         }
     }
 
-    /// Of a field, empty for one that there is not.
+    /// Returns the description of a field, or an empty string if the field is unknown.
     pub fn field(&self, name: &str) -> &str {
         self.fields.get(name).map_or("", String::as_str)
     }
 
-    /// Writes the texts into the component of this type.
+    /// Adds the descriptions to this type's OpenAPI component.
     pub fn describe(&self, component: &mut Value) {
         describe(component, &self.text);
         let fields = component.get_mut("properties").and_then(Value::as_object_mut);

@@ -1,17 +1,17 @@
-//! The documents of what is no resource: the lists of groups and versions, and the server's version
-//! (apiserver `endpoints/discovery/{root,group,legacy}.go`, `server/routes/version.go`).
+//! OpenAPI documents for the discovery and version endpoints (apiserver
+//! `endpoints/discovery/{root,group,legacy}.go`, `server/routes/version.go`).
 
 use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::add_components;
 use super::names::META_V1;
-use super::paths::{WITH_PROTOBUF, group_words, lower_first, response, unauthorized};
+use super::paths::{WITH_PROTOBUF, camel_case_group, lower_first, response, unauthorized};
 
 const JSON: [&str; 1] = ["application/json"];
 const VERSION: &str = "io.k8s.apimachinery.pkg.version.Info";
 
-/// What a document without resources is about.
+/// A non-resource endpoint that has its own OpenAPI document.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Listing {
     /// `/api/`
@@ -25,7 +25,8 @@ pub enum Listing {
 }
 
 impl Listing {
-    /// Its path below `/openapi/v3/`, and with slashes around it the one that it documents.
+    /// Returns the document's path relative to `/openapi/v3/`. The endpoint itself is at
+    /// `/<path>/`.
     pub fn path(&self) -> String {
         match self {
             Self::CoreVersions => "api".to_owned(),
@@ -35,22 +36,25 @@ impl Listing {
         }
     }
 
-    /// `component` gives the schema of a built-in component by its name.
+    /// Builds the document. `component` looks up built-in schemas by name.
     pub fn document(&self, component: &dyn Fn(&str) -> Option<Value>) -> Value {
-        let listed = |kind: &str| response("200", &WITH_PROTOBUF, &format!("{META_V1}.{kind}"));
-        let (id, tag, answer) = match self {
-            Self::CoreVersions => ("CoreAPIVersions".into(), "core".into(), listed("APIVersions")),
-            Self::Groups => ("APIVersions".into(), "apis".into(), listed("APIGroupList")),
+        let meta_response =
+            |kind: &str| response("200", &WITH_PROTOBUF, &format!("{META_V1}.{kind}"));
+        let (id, tag, ok_response) = match self {
+            Self::CoreVersions => {
+                ("CoreAPIVersions".into(), "core".into(), meta_response("APIVersions"))
+            }
+            Self::Groups => ("APIVersions".into(), "apis".into(), meta_response("APIGroupList")),
             Self::Group(group) => {
-                let words = group_words(group);
-                (format!("{words}APIGroup"), lower_first(&words), listed("APIGroup"))
+                let words = camel_case_group(group);
+                (format!("{words}APIGroup"), lower_first(&words), meta_response("APIGroup"))
             }
             Self::Version => {
                 ("CodeVersion".into(), "version".into(), response("200", &JSON, VERSION))
             }
         };
         let mut paths = Object::new();
-        let responses = json!({"200": answer, "401": unauthorized()});
+        let responses = json!({"200": ok_response, "401": unauthorized()});
         let get = json!({
             "operationId": format!("get{id}"), "responses": responses, "tags": [tag as String],
         });

@@ -6,10 +6,10 @@ use serde_json::json;
 use sha2::Digest;
 
 pub(super) const META_V1: &str = "io.k8s.apimachinery.pkg.apis.meta.v1";
-/// How built-in components are named in references.
+/// The prefix of component references.
 pub(super) const PREFIX: &str = "#/components/schemas/";
 
-/// The path of a group-version below `/openapi/v3/`, and its URL below `/`.
+/// Returns the path of a group-version, relative to either `/openapi/v3/` or `/`.
 pub fn path_of(gv: &Gv) -> String {
     if gv.group.is_empty() {
         format!("api/{}", gv.version)
@@ -18,7 +18,8 @@ pub fn path_of(gv: &Gv) -> String {
     }
 }
 
-/// The component of a CRD's kind: the group's domain reversed, `dev.example.home.v1.Lamp`.
+/// Returns the component name for a CRD's kind, with the group reversed:
+/// `dev.example.home.v1.Lamp`.
 pub fn component_name(group: &str, version: &str, kind: &str) -> String {
     let package = match group {
         "" => "io.k8s.api.core".to_owned(),

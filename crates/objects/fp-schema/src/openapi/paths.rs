@@ -1,4 +1,4 @@
-//! The paths of a resource with their operations.
+//! Builds the OpenAPI paths and operations of a resource.
 
 use fp_base::Gv;
 use fp_object::{Object, Value};
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::docs;
 use super::names::{META_V1, component_name, path_of, reference};
-use crate::resource::Source;
+use crate::resource::SchemaSource;
 use crate::{ResourceInfo, VersionInfo};
 
 const STATUS: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.Status";
@@ -34,32 +34,32 @@ const DELETE_OPTIONS: [(&str, &str); 5] = [
     ("orphanDependents", "boolean"),
     ("propagationPolicy", "string"),
 ];
-/// Resources of the core group whose delete answers with the object, not with a Status.
+/// Core resources for which a delete returns the object instead of a Status.
 const RETURNS_DELETED: [&str; 2] = ["resourcequotas", "serviceaccounts"];
 const JSON_AND_YAML: [&str; 2] = ["application/json", "application/yaml"];
 pub(super) const WITH_PROTOBUF: [&str; 3] =
     ["application/json", "application/vnd.kubernetes.protobuf", "application/yaml"];
-const WATCHED: [&str; 5] = [
+const WATCH_MEDIA_TYPES: [&str; 5] = [
     "application/json",
     "application/json;stream=watch",
     "application/vnd.kubernetes.protobuf",
     "application/vnd.kubernetes.protobuf;stream=watch",
     "application/yaml",
 ];
-const PATCHES: [&str; 3] =
+const PATCH_MEDIA_TYPES: [&str; 3] =
     ["application/apply-patch+yaml", "application/json-patch+json", "application/merge-patch+json"];
 
 /// Adds the paths of one version of a resource.
 pub fn insert(gv: &Gv, info: &ResourceInfo, version: &VersionInfo, into: &mut Object) {
-    let builtin = matches!(version.openapi, Source::Builtin(_));
+    let builtin = matches!(version.openapi, SchemaSource::Builtin(_));
     let (kind, list) = match version.openapi {
-        Source::Builtin(name) => (name.to_owned(), format!("{name}List")),
+        SchemaSource::Builtin(name) => (name.to_owned(), format!("{name}List")),
         _ => (
             component_name(&gv.group, &version.name, &info.kind),
             component_name(&gv.group, &version.name, &info.list_kind),
         ),
     };
-    let writer = Writer { gv, info, builtin, kind, list };
+    let builder = PathBuilder { gv, info, builtin, kind, list };
     let root = format!("/{}", path_of(gv));
     let resource = &info.gr.resource;
     let collection = if info.namespaced() {
@@ -67,31 +67,31 @@ pub fn insert(gv: &Gv, info: &ResourceInfo, version: &VersionInfo, into: &mut Ob
     } else {
         format!("{root}/{resource}")
     };
-    if info.namespaced() && writer.has("list") {
+    if info.namespaced() && builder.has_verb("list") {
         let all = format!("{root}/{resource}");
-        add(&all, vec![("get", writer.list("ForAllNamespaces"))], into);
+        add_path(&all, vec![("get", builder.list("ForAllNamespaces"))], into);
     }
-    writer.collection(&collection, into);
-    writer.item(&collection, into);
-    writer.subresources(&collection, version, into);
-    if builtin && writer.has("watch") {
-        writer.watches(&root, &collection, into);
+    builder.add_collection(&collection, into);
+    builder.add_item(&collection, into);
+    builder.add_subresources(&collection, version, into);
+    if builtin && builder.has_verb("watch") {
+        builder.add_watches(&root, &collection, into);
     }
 }
 
-/// Adds the resource list of a built-in group-version.
+/// Adds the discovery path of a built-in group-version.
 pub fn insert_root(gv: &Gv, into: &mut Object) {
     let path = path_of(gv);
     let name = format!("{META_V1}.APIResourceList");
     let get = json!({
-        "operationId": format!("get{}APIResources", camel(gv)),
+        "operationId": format!("get{}APIResources", camel_case_gv(gv)),
         "responses": {"200": response("200", &WITH_PROTOBUF, &name), "401": unauthorized()},
         "tags": [tag(gv)],
     });
     into.insert(format!("/{path}/"), json!({"get": get}));
 }
 
-struct Writer<'a> {
+struct PathBuilder<'a> {
     gv: &'a Gv,
     info: &'a ResourceInfo,
     builtin: bool,
@@ -99,39 +99,40 @@ struct Writer<'a> {
     list: String,
 }
 
-/// One operation, its parameters apart: those that all of a path share stand beside them.
+/// An operation. Its parameters are kept separately so that shared ones can be moved up to the
+/// path.
 struct Operation {
     body: Value,
     params: Vec<Value>,
 }
 
-/// What distinguishes an operation.
-struct Shape<'a> {
+/// The properties that vary between operations.
+struct OperationSpec<'a> {
     verb: &'a str,
     action: &'a str,
-    /// What follows the verb and the group-version in the id.
+    /// The part of the operation ID after the verb and group-version.
     name: String,
     options: &'a [(&'a str, &'a str)],
     request: Option<(Value, bool)>,
-    answers: &'a [&'a str],
-    answer: &'a str,
+    status_codes: &'a [&'a str],
+    response_schema: &'a str,
     media: &'a [&'a str],
 }
 
-impl Writer<'_> {
-    fn has(&self, verb: &str) -> bool {
+impl PathBuilder<'_> {
+    fn has_verb(&self, verb: &str) -> bool {
         self.info.verbs.contains(&verb)
     }
 
-    /// Whether a delete answers with the object (`ReturnDeletedObject`).
+    /// Returns whether a delete responds with the object (`ReturnDeletedObject`).
     fn returns_deleted(&self) -> bool {
         self.builtin
             && self.gv.group.is_empty()
             && RETURNS_DELETED.contains(&&*self.info.gr.resource)
     }
 
-    /// `NamespacedLamp`, or with a list between.
-    fn noun(&self) -> String {
+    /// Returns the kind as it appears in operation IDs, such as `NamespacedLamp`.
+    fn scoped_kind(&self) -> String {
         let namespaced = if self.info.namespaced() { "Namespaced" } else { "" };
         format!("{namespaced}{}", self.info.kind)
     }
@@ -140,140 +141,146 @@ impl Writer<'_> {
         if self.builtin { &WITH_PROTOBUF } else { &JSON_AND_YAML }
     }
 
-    fn body(&self, component: &str, required: bool) -> Option<(Value, bool)> {
+    fn request_body(&self, component: &str, required: bool) -> Option<(Value, bool)> {
         let media: &[&str] = if self.builtin { &["*/*"] } else { &JSON_AND_YAML };
         Some((content(media, component), required))
     }
 
-    fn operation(&self, shape: Shape<'_>) -> Operation {
+    fn operation(&self, spec: OperationSpec<'_>) -> Operation {
         let gvk = json!({"group": self.gv.group.to_string(), "kind": &*self.info.kind, "version": self.gv.version.to_string()});
         let mut responses = Object::new();
-        for code in shape.answers {
-            responses.insert((*code).to_owned(), response(code, shape.media, shape.answer));
+        for code in spec.status_codes {
+            responses.insert((*code).to_owned(), response(code, spec.media, spec.response_schema));
         }
         responses.insert("401".into(), unauthorized());
         let mut body = json!({
-            "operationId": format!("{}{}{}", shape.verb, camel(self.gv), shape.name),
+            "operationId": format!("{}{}{}", spec.verb, camel_case_gv(self.gv), spec.name),
             "responses": responses,
             "tags": [tag(self.gv)],
-            "x-kubernetes-action": shape.action,
+            "x-kubernetes-action": spec.action,
             "x-kubernetes-group-version-kind": gvk,
         });
-        if let Some((mut request, required)) = shape.request {
+        if let Some((mut request, required)) = spec.request {
             if required {
                 request["required"] = true.into();
             }
             body["requestBody"] = request;
         }
-        let params = shape.options.iter().map(|(name, kind)| query(name, kind)).collect();
+        let params = spec.options.iter().map(|(name, kind)| query_parameter(name, kind)).collect();
         Operation { body, params }
     }
 
     fn list(&self, suffix: &str) -> Operation {
-        let namespaced = if suffix.is_empty() { self.noun() } else { self.info.kind.to_string() };
-        self.operation(Shape {
+        let namespaced =
+            if suffix.is_empty() { self.scoped_kind() } else { self.info.kind.to_string() };
+        self.operation(OperationSpec {
             verb: "list",
             action: "list",
             name: format!("{namespaced}{suffix}"),
             options: &LIST_OPTIONS,
             request: None,
-            answers: &["200"],
-            answer: &self.list,
-            media: if self.builtin { &WATCHED } else { &JSON_AND_YAML },
+            status_codes: &["200"],
+            response_schema: &self.list,
+            media: if self.builtin { &WATCH_MEDIA_TYPES } else { &JSON_AND_YAML },
         })
     }
 
-    fn collection(&self, path: &str, into: &mut Object) {
+    fn add_collection(&self, path: &str, into: &mut Object) {
         let mut operations = Vec::new();
-        if self.has("list") {
+        if self.has_verb("list") {
             operations.push(("get", self.list("")));
         }
-        if self.has("create") {
-            operations.push(("post", self.create(self.noun(), &self.kind)));
+        if self.has_verb("create") {
+            operations.push(("post", self.create(self.scoped_kind(), &self.kind)));
         }
-        if self.has("deletecollection") {
-            // A CRD's takes no body and, by an accident of Kubernetes, the options of a watch.
+        if self.has_verb("deletecollection") {
+            // For custom resources, this operation has no body and, due to a Kubernetes quirk,
+            // lists the watch options.
             let mut options: Vec<_> = LIST_OPTIONS.to_vec();
             if self.builtin {
                 options.retain(|(name, _)| !matches!(*name, "allowWatchBookmarks" | "watch"));
                 options.extend(DELETE_OPTIONS);
             }
             let request = if self.builtin {
-                self.body(&format!("{META_V1}.DeleteOptions"), false)
+                self.request_body(&format!("{META_V1}.DeleteOptions"), false)
             } else {
                 None
             };
             operations.push((
                 "delete",
-                self.operation(Shape {
+                self.operation(OperationSpec {
                     verb: "delete",
                     action: "deletecollection",
-                    name: format!("Collection{}", self.noun()),
+                    name: format!("Collection{}", self.scoped_kind()),
                     options: &options,
                     request,
-                    answers: &["200"],
-                    answer: STATUS,
+                    status_codes: &["200"],
+                    response_schema: STATUS,
                     media: self.media(),
                 }),
             ));
         }
-        add(path, operations, into);
+        add_path(path, operations, into);
     }
 
     fn create(&self, name: String, component: &str) -> Operation {
-        self.operation(Shape {
+        self.operation(OperationSpec {
             verb: "create",
             action: "post",
             name,
             options: &WRITE_OPTIONS,
-            request: self.body(component, true),
-            answers: &["200", "201", "202"],
-            answer: component,
+            request: self.request_body(component, true),
+            status_codes: &["200", "201", "202"],
+            response_schema: component,
             media: self.media(),
         })
     }
 
-    fn item(&self, collection: &str, into: &mut Object) {
-        let mut operations =
-            self.part("", &self.kind, ["get", "update", "patch"].map(|v| self.has(v)));
-        if self.has("delete") {
+    fn add_item(&self, collection: &str, into: &mut Object) {
+        let mut operations = self.object_operations(
+            "",
+            &self.kind,
+            ["get", "update", "patch"].map(|v| self.has_verb(v)),
+        );
+        if self.has_verb("delete") {
             operations.push((
                 "delete",
-                self.operation(Shape {
+                self.operation(OperationSpec {
                     verb: "delete",
                     action: "delete",
-                    name: self.noun(),
+                    name: self.scoped_kind(),
                     options: &DELETE_OPTIONS,
-                    request: self.body(&format!("{META_V1}.DeleteOptions"), false),
-                    answers: &["200", "202"],
-                    answer: if self.returns_deleted() { &self.kind } else { STATUS },
+                    request: self.request_body(&format!("{META_V1}.DeleteOptions"), false),
+                    status_codes: &["200", "202"],
+                    response_schema: if self.returns_deleted() { &self.kind } else { STATUS },
                     media: self.media(),
                 }),
             ));
         }
-        add(&format!("{collection}/{{name}}"), operations, into);
+        add_path(&format!("{collection}/{{name}}"), operations, into);
     }
 
-    /// Get, put and patch of an object or a subresource of it, those that are allowed.
-    fn part(
+    /// Returns the GET, PUT and PATCH operations for an object or subresource. `allowed` enables
+    /// them in that order.
+    fn object_operations(
         &self,
         suffix: &str,
         component: &str,
         allowed: [bool; 3],
     ) -> Vec<(&'static str, Operation)> {
-        let name = || format!("{}{suffix}", self.noun());
+        let name = || format!("{}{suffix}", self.scoped_kind());
         let mut out = Vec::new();
         if allowed[0] {
             out.push((
                 "get",
-                self.operation(Shape {
+                self.operation(OperationSpec {
                     verb: "read",
                     action: "get",
                     name: name(),
                     options: if self.builtin { &[] } else { &[("resourceVersion", "string")] },
                     request: None,
-                    answers: &["200"],
-                    answer: component,
+                    status_codes: &["200"],
+                    response_schema: component,
                     media: self.media(),
                 }),
             ));
@@ -281,20 +288,20 @@ impl Writer<'_> {
         if allowed[1] {
             out.push((
                 "put",
-                self.operation(Shape {
+                self.operation(OperationSpec {
                     verb: "replace",
                     action: "put",
                     name: name(),
                     options: &WRITE_OPTIONS,
-                    request: self.body(component, true),
-                    answers: &["200", "201"],
-                    answer: component,
+                    request: self.request_body(component, true),
+                    status_codes: &["200", "201"],
+                    response_schema: component,
                     media: self.media(),
                 }),
             ));
         }
         if allowed[2] {
-            let mut media = PATCHES.to_vec();
+            let mut media = PATCH_MEDIA_TYPES.to_vec();
             let mut options = WRITE_OPTIONS.to_vec();
             options.push(("force", "boolean"));
             if self.builtin {
@@ -302,14 +309,14 @@ impl Writer<'_> {
             }
             out.push((
                 "patch",
-                self.operation(Shape {
+                self.operation(OperationSpec {
                     verb: "patch",
                     action: "patch",
                     name: name(),
                     options: &options,
                     request: Some((content(&media, &format!("{META_V1}.Patch")), true)),
-                    answers: if self.builtin { &["200", "201"] } else { &["200"] },
-                    answer: component,
+                    status_codes: if self.builtin { &["200", "201"] } else { &["200"] },
+                    response_schema: component,
                     media: self.media(),
                 }),
             ));
@@ -317,64 +324,72 @@ impl Writer<'_> {
         out
     }
 
-    fn subresources(&self, collection: &str, version: &VersionInfo, into: &mut Object) {
+    fn add_subresources(&self, collection: &str, version: &VersionInfo, into: &mut Object) {
         let item = format!("{collection}/{{name}}");
         if version.status {
-            add(&format!("{item}/status"), self.part("Status", &self.kind, [true; 3]), into);
+            add_path(
+                &format!("{item}/status"),
+                self.object_operations("Status", &self.kind, [true; 3]),
+                into,
+            );
         }
         if version.scale.is_some() {
-            add(&format!("{item}/scale"), self.part("Scale", SCALE, [true; 3]), into);
+            add_path(
+                &format!("{item}/scale"),
+                self.object_operations("Scale", SCALE, [true; 3]),
+                into,
+            );
         }
         for sub in self.info.strategy.map_or(&[][..], |s| s.subresources) {
             let operations = match *sub {
                 "token" => {
-                    let name = format!("{}Token", self.noun());
+                    let name = format!("{}Token", self.scoped_kind());
                     let mut create = self.create(name, "io.k8s.api.authentication.v1.TokenRequest");
                     create.body["x-kubernetes-group-version-kind"] = json!({"group": "authentication.k8s.io", "kind": "TokenRequest", "version": "v1"});
                     vec![("post", create)]
                 }
-                "finalize" => self.part("Finalize", &self.kind, [false, true, false]),
-                "approval" => self.part("Approval", &self.kind, [true; 3]),
+                "finalize" => self.object_operations("Finalize", &self.kind, [false, true, false]),
+                "approval" => self.object_operations("Approval", &self.kind, [true; 3]),
                 _ => continue,
             };
-            add(&format!("{item}/{sub}"), operations, into);
+            add_path(&format!("{item}/{sub}"), operations, into);
         }
     }
 
-    /// The deprecated paths of watches, which only built-ins have.
-    fn watches(&self, root: &str, collection: &str, into: &mut Object) {
+    /// Adds the deprecated `/watch/` paths, which only built-ins have.
+    fn add_watches(&self, root: &str, collection: &str, into: &mut Object) {
         let event = format!("{META_V1}.WatchEvent");
         let watch = |action: &str, name: String| {
-            self.operation(Shape {
+            self.operation(OperationSpec {
                 verb: "watch",
                 action,
                 name,
                 options: &LIST_OPTIONS,
                 request: None,
-                answers: &["200"],
-                answer: &event,
-                media: &WATCHED,
+                status_codes: &["200"],
+                response_schema: &event,
+                media: &WATCH_MEDIA_TYPES,
             })
         };
-        let below = |path: &str| path.replacen(root, &format!("{root}/watch"), 1);
+        let watch_path = |path: &str| path.replacen(root, &format!("{root}/watch"), 1);
         if self.info.namespaced() {
             let name = format!("{}ListForAllNamespaces", self.info.kind);
             let path = format!("{root}/watch/{}", self.info.gr.resource);
-            add(&path, vec![("get", watch("watchlist", name))], into);
+            add_path(&path, vec![("get", watch("watchlist", name))], into);
         }
-        let list = vec![("get", watch("watchlist", format!("{}List", self.noun())))];
-        add(&below(collection), list, into);
-        let one = vec![("get", watch("watch", self.noun()))];
-        add(&below(&format!("{collection}/{{name}}")), one, into);
+        let list = vec![("get", watch("watchlist", format!("{}List", self.scoped_kind())))];
+        add_path(&watch_path(collection), list, into);
+        let item = vec![("get", watch("watch", self.scoped_kind()))];
+        add_path(&watch_path(&format!("{collection}/{{name}}")), item, into);
     }
 }
 
-/// Adds a path: parameters that all its operations share are written once.
-fn add(path: &str, mut operations: Vec<(&'static str, Operation)>, into: &mut Object) {
+/// Adds a path, listing the parameters shared by all its operations only once.
+fn add_path(path: &str, mut operations: Vec<(&'static str, Operation)>, into: &mut Object) {
     if operations.is_empty() {
         return;
     }
-    let mut common = vec![query("pretty", "string")];
+    let mut common = vec![query_parameter("pretty", "string")];
     for name in ["name", "namespace"] {
         if path.contains(&format!("{{{name}}}")) {
             common.push(json!({
@@ -410,14 +425,14 @@ fn sort(params: &mut [Value]) {
     params.sort_by(|a, b| a["name"].as_str().cmp(&b["name"].as_str()));
 }
 
-fn query(name: &str, kind: &str) -> Value {
+fn query_parameter(name: &str, kind: &str) -> Value {
     let mut query =
         json!({"in": "query", "name": name, "schema": {"type": kind, "uniqueItems": true}});
     docs::describe(&mut query, docs::option(name));
     query
 }
 
-/// An answer with a body; OpenAPI asks for a description of each.
+/// Builds a response with a body. OpenAPI requires every response to have a description.
 pub(super) fn response(code: &str, media: &[&str], component: &str) -> Value {
     let mut response = content(media, component);
     docs::describe(
@@ -441,19 +456,19 @@ fn content(media: &[&str], component: &str) -> Value {
     json!({"content": map})
 }
 
-/// A group without `.k8s.io`, in camel case: `RbacAuthorization`.
-pub(super) fn group_words(group: &str) -> String {
+/// Converts a group to camel case, dropping `.k8s.io`: `RbacAuthorization`.
+pub(super) fn camel_case_group(group: &str) -> String {
     let group = if group.is_empty() { "core" } else { group };
     let group = group.strip_suffix(".k8s.io").unwrap_or(group);
-    group.split(|c: char| !c.is_ascii_alphanumeric()).map(title).collect()
+    group.split(|c: char| !c.is_ascii_alphanumeric()).map(upper_first).collect()
 }
 
-fn camel(gv: &Gv) -> String {
-    format!("{}{}", group_words(&gv.group), title(&gv.version))
+fn camel_case_gv(gv: &Gv) -> String {
+    format!("{}{}", camel_case_group(&gv.group), upper_first(&gv.version))
 }
 
 fn tag(gv: &Gv) -> String {
-    format!("{}_{}", lower_first(&group_words(&gv.group)), gv.version)
+    format!("{}_{}", lower_first(&camel_case_group(&gv.group)), gv.version)
 }
 
 pub(super) fn lower_first(word: &str) -> String {
@@ -462,7 +477,7 @@ pub(super) fn lower_first(word: &str) -> String {
     first.map(String::from).unwrap_or_default() + chars.as_str()
 }
 
-fn title(word: &str) -> String {
+fn upper_first(word: &str) -> String {
     let mut chars = word.chars();
     let first = chars.next().map(|c| c.to_ascii_uppercase());
     first.map(String::from).unwrap_or_default() + chars.as_str()

@@ -1,4 +1,4 @@
-//! The components of a custom resource: its kind and its list.
+//! Builds the OpenAPI components for a custom resource's kind and list kind.
 
 use fp_object::{Object, Value};
 use serde_json::json;
@@ -43,8 +43,8 @@ pub fn insert(
     into.insert(component_name(group, &version.name, &info.list_kind), list);
 
     let mut root = match schema {
-        Some(schema) => published(schema, true),
-        // Without properties, so that clients do not take what is not listed as forbidden.
+        Some(schema) => to_published(schema, true),
+        // Omit `properties` so that clients don't reject unlisted fields.
         None => json!({"type": "object"}),
     };
     if let Some(object) = root.as_object_mut() {
@@ -56,36 +56,38 @@ pub fn insert(
     into.insert(name, root);
 }
 
-/// A schema as it is published: resources have their metadata, and `int-or-string` says so in
-/// plain OpenAPI too.
-fn published(schema: &Value, resource: bool) -> Value {
+/// Converts a schema to its published form. Adds `apiVersion`, `kind` and `metadata` to resources,
+/// and expresses `x-kubernetes-int-or-string` in standard OpenAPI as well.
+fn to_published(schema: &Value, resource: bool) -> Value {
     let Some(schema) = schema.as_object() else { return json!({}) };
     let mut out = Object::new();
     for (key, value) in schema {
         let value = match (&**key, value) {
             ("properties", Value::Object(map)) => map
                 .iter()
-                .map(|(name, child)| (name.clone(), published(child, false)))
+                .map(|(name, child)| (name.clone(), to_published(child, false)))
                 .collect::<Object>()
                 .into(),
-            ("items" | "additionalProperties" | "not", Value::Object(_)) => published(value, false),
+            ("items" | "additionalProperties" | "not", Value::Object(_)) => {
+                to_published(value, false)
+            }
             _ => value.clone(),
         };
         out.insert(key.clone(), value);
     }
-    // Older clients know a list's key only by this name.
+    // Older clients only recognize a list's key under this name.
     if let Some(key) = schema.get("x-kubernetes-list-map-keys").and_then(|keys| keys.get(0)) {
         out.insert("x-kubernetes-patch-merge-key".into(), key.clone());
     }
     if schema.get("x-kubernetes-int-or-string") == Some(&Value::Bool(true)) {
-        int_or_string(&mut out);
+        expand_int_or_string(&mut out);
     }
     let embedded = schema.get("x-kubernetes-embedded-resource") == Some(&Value::Bool(true));
     if resource || embedded {
         let properties = out.entry("properties").or_insert_with(|| json!({}));
         for name in ["apiVersion", "kind"] {
             let mut field = json!({"type": "string"});
-            // What Go says of an embedded one is in no dependency.
+            // Go's descriptions for embedded resources are not available in any dependency.
             docs::describe(&mut field, if resource { docs::object(name) } else { "" });
             properties[name] = field;
         }
@@ -100,7 +102,7 @@ fn published(schema: &Value, resource: bool) -> Value {
     Value::Object(out)
 }
 
-fn int_or_string(schema: &mut Object) {
+fn expand_int_or_string(schema: &mut Object) {
     let types = json!([{"type": "integer"}, {"type": "string"}]);
     let in_all_of = schema.get("allOf").is_some_and(|all| all[0]["anyOf"] == types);
     match schema.get("anyOf") {

@@ -1,4 +1,4 @@
-//! Documents of a small CRD, in full where that is short.
+//! Tests the OpenAPI v3 documents generated for a small CRD.
 
 use expect_test::expect;
 use fp_base::Segment;
@@ -12,7 +12,7 @@ fn lamps() -> ResourceInfo {
         "versions": [{
             "name": "v1", "served": true, "storage": true, "subresources": {"status": {}, "scale": {"specReplicasPath": ".spec.n", "statusReplicasPath": ".status.n"}},
             "selectableFields": [{"jsonPath": ".spec.color"}],
-            "schema": {"openAPIV3Schema": {"type": "object", "properties": {"metadata": {"type": "object"}, "spec": {"type": "object", "description": "What is wanted.", "properties": {
+            "schema": {"openAPIV3Schema": {"type": "object", "properties": {"metadata": {"type": "object"}, "spec": {"type": "object", "description": "The desired state.", "properties": {
                 "color": {"type": "string"},
                 "port": {"x-kubernetes-int-or-string": true},
                 "pod": {"type": "object", "x-kubernetes-embedded-resource": true, "x-kubernetes-preserve-unknown-fields": true},
@@ -21,7 +21,7 @@ fn lamps() -> ResourceInfo {
     }});
     let crd = crd.as_object().expect("an object");
     from_crd(crd, Segment::CustomResources, Origin::System { name: "x".into() })
-        .expect("a good CRD")
+        .expect("a valid CRD")
 }
 
 fn document_of(info: &ResourceInfo) -> Value {
@@ -39,8 +39,8 @@ fn document_of(info: &ResourceInfo) -> Value {
     serde_json::from_slice(&document).expect("a document is JSON")
 }
 
-/// Those of a delete.
-const OPTIONS: [&str; 5] = [
+/// The delete options.
+const DELETE_OPTIONS: [&str; 5] = [
     "dryRun",
     "gracePeriodSeconds",
     "ignoreStoreReadErrorWithClusterBreakingPotential",
@@ -48,15 +48,20 @@ const OPTIONS: [&str; 5] = [
     "propagationPolicy",
 ];
 
-/// With a mark for what Kubernetes says: those texts are not kept here.
-pub fn masked(value: &Value) -> Value {
+/// Replaces Kubernetes' descriptions with a placeholder to keep them out of this repository.
+pub fn mask_descriptions(value: &Value) -> Value {
     let fields = ["apiVersion", "kind", "metadata"];
-    let options = fields.iter().chain(&OPTIONS).map(|name| docs::option(name));
-    let mut said = fields.iter().flat_map(|f| [docs::object(f), docs::list(f)]).chain(options);
+    let options = fields.iter().chain(&DELETE_OPTIONS).map(|name| docs::option(name));
+    let mut descriptions =
+        fields.iter().flat_map(|f| [docs::object(f), docs::list(f)]).chain(options);
     match value {
-        Value::String(text) if !text.is_empty() && said.any(|said| said == text) => "(said)".into(),
-        Value::Object(map) => map.iter().map(|(k, v)| (k.clone(), masked(v))).collect(),
-        Value::Array(list) => list.iter().map(masked).collect(),
+        Value::String(text)
+            if !text.is_empty() && descriptions.any(|description| description == text) =>
+        {
+            "(masked)".into()
+        }
+        Value::Object(map) => map.iter().map(|(k, v)| (k.clone(), mask_descriptions(v))).collect(),
+        Value::Array(list) => list.iter().map(mask_descriptions).collect(),
         other => other.clone(),
     }
 }
@@ -65,11 +70,13 @@ pub fn masked(value: &Value) -> Value {
 fn components() {
     let document = document_of(&lamps());
     let schemas = document["components"]["schemas"].as_object().expect("schemas");
-    let lines: Vec<String> =
-        schemas.iter().map(|(name, schema)| format!("{name} {}\n", masked(schema))).collect();
+    let lines: Vec<String> = schemas
+        .iter()
+        .map(|(name, schema)| format!("{name} {}\n", mask_descriptions(schema)))
+        .collect();
     expect![[r##"
-        dev.example.home.v1.Lamp {"properties":{"apiVersion":{"description":"(said)","type":"string"},"kind":{"description":"(said)","type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"}],"description":"(said)"},"spec":{"description":"What is wanted.","properties":{"color":{"type":"string"},"pod":{"properties":{"apiVersion":{"type":"string"},"kind":{"type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"}],"description":"(said)"}},"required":["kind","apiVersion"],"type":"object","x-kubernetes-embedded-resource":true,"x-kubernetes-preserve-unknown-fields":true},"port":{"anyOf":[{"type":"integer"},{"type":"string"}],"x-kubernetes-int-or-string":true}},"type":"object"}},"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"Lamp","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
-        dev.example.home.v1.LampList {"properties":{"apiVersion":{"description":"(said)","type":"string"},"items":{"items":{"$ref":"#/components/schemas/dev.example.home.v1.Lamp"},"type":"array"},"kind":{"description":"(said)","type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"}],"description":"(said)"}},"required":["items"],"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"LampList","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
+        dev.example.home.v1.Lamp {"properties":{"apiVersion":{"description":"(masked)","type":"string"},"kind":{"description":"(masked)","type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"}],"description":"(masked)"},"spec":{"description":"The desired state.","properties":{"color":{"type":"string"},"pod":{"properties":{"apiVersion":{"type":"string"},"kind":{"type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"}],"description":"(masked)"}},"required":["kind","apiVersion"],"type":"object","x-kubernetes-embedded-resource":true,"x-kubernetes-preserve-unknown-fields":true},"port":{"anyOf":[{"type":"integer"},{"type":"string"}],"x-kubernetes-int-or-string":true}},"type":"object"}},"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"Lamp","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
+        dev.example.home.v1.LampList {"properties":{"apiVersion":{"description":"(masked)","type":"string"},"items":{"items":{"$ref":"#/components/schemas/dev.example.home.v1.Lamp"},"type":"array"},"kind":{"description":"(masked)","type":"string"},"metadata":{"allOf":[{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta"}],"description":"(masked)"}},"required":["items"],"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"LampList","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
         io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta {"properties":{"t":{"$ref":"#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.Time"}}}
         io.k8s.apimachinery.pkg.apis.meta.v1.Time {"type":"string"}
     "##]]
@@ -124,7 +131,7 @@ fn operations() {
 }
 
 #[test]
-fn the_index() {
+fn builds_index() {
     expect![[r#"{"paths":{"api/v1":{"serverRelativeURL":"/openapi/v3/api/v1?hash=A"},"apis/apps/v1":{"serverRelativeURL":"/openapi/v3/apis/apps/v1?hash=B"}}}"#]]
         .assert_eq(&index([("api/v1", "A"), ("apis/apps/v1", "B")]).to_string());
     assert_eq!(hash(b"x").len(), 128);
@@ -147,10 +154,10 @@ fn discovery_is_documented() {
             document["paths"].as_object().expect("paths").iter().next().expect("one");
         let get = &item["get"];
         let content = get["responses"]["200"]["content"].as_object().expect("media types");
-        let answer = content["application/json"]["schema"]["$ref"].as_str().expect("a reference");
-        let answer = answer.rsplit('.').next().unwrap_or("");
+        let response = content["application/json"]["schema"]["$ref"].as_str().expect("a reference");
+        let response = response.rsplit('.').next().unwrap_or("");
         let (id, tag, n_media) = (&get["operationId"], &get["tags"][0], content.len());
-        out.push_str(&format!("{} {path} {id} {tag} {answer} in {n_media}\n", listing.path()));
+        out.push_str(&format!("{} {path} {id} {tag} {response} in {n_media}\n", listing.path()));
     }
     expect![[r#"
         api /api/ "getCoreAPIVersions" "core" APIVersions in 3

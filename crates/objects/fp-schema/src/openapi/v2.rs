@@ -1,9 +1,9 @@
-//! OpenAPI v2 (Swagger 2.0): one document for all that a cluster serves. It is the form that Helm
-//! 3, older kubectl and generators of clients read (`kube-openapi/pkg/{builder,handler}`,
+//! Builds a single OpenAPI v2 (Swagger 2.0) document for everything that a cluster serves. Helm 3,
+//! older kubectl versions and client generators use it (`kube-openapi/pkg/{builder,handler}`,
 //! `apiextensions/pkg/controller/openapi/v2`).
 //!
-//! It is made of the same paths and components as v3, and says less: no defaults, and of a custom
-//! resource's schema nothing that older kubectl could not cope with.
+//! It is derived from the v3 paths and components. It omits defaults and any parts of custom
+//! resource schemas that older kubectl versions cannot handle.
 
 pub mod gnostic;
 mod schema;
@@ -16,20 +16,20 @@ use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::{Listing, add_components, paths};
-use crate::resource::Source;
+use crate::resource::SchemaSource;
 use crate::{ResourceInfo, canceled};
 
 const METHODS: [&str; 4] = ["get", "put", "post", "delete"];
 
-/// The document of a cluster's resources, and of what else is documented. `component` gives the
-/// schema of a built-in component by its name.
+/// Builds the document for a cluster's resources and non-resource endpoints. `component` looks up
+/// built-in schemas by name.
 pub fn document(
     infos: &[&ResourceInfo],
     listings: &[Listing],
     component: &dyn Fn(&str) -> Option<Value>,
 ) -> Value {
     let mut items = Object::new();
-    // Of the custom resources, in the form of v2 but for their references.
+    // Custom resource schemas, already reduced for v2 but still using v3 references.
     let mut custom = Object::new();
     for info in infos {
         for version in info.versions.iter().filter(|v| v.served) {
@@ -38,10 +38,12 @@ pub fn document(
             }
             let gv = Gv::new(&info.gr.group, &version.name);
             match &version.openapi {
-                Source::Builtin(_) => paths::insert_root(&gv, &mut items),
-                Source::None if info.is_builtin() => continue,
-                Source::Crd(written) => schema::insert(info, version, Some(written), &mut custom),
-                Source::None => schema::insert(info, version, None, &mut custom),
+                SchemaSource::Builtin(_) => paths::insert_root(&gv, &mut items),
+                SchemaSource::None if info.is_builtin() => continue,
+                SchemaSource::Crd(crd_schema) => {
+                    schema::insert(info, version, Some(crd_schema), &mut custom)
+                }
+                SchemaSource::None => schema::insert(info, version, None, &mut custom),
             }
             paths::insert(&gv, info, version, &mut items);
         }
@@ -52,17 +54,18 @@ pub fn document(
             items.extend(paths);
         }
     }
-    // What is built in comes first: no custom resource can redefine it.
+    // Built-in components take precedence, so that a custom resource cannot redefine them.
     let mut schemas = Object::new();
     add_components(&items, &mut schemas, component);
     add_components(&custom, &mut schemas, component);
     let builtin: BTreeSet<String> = schemas.keys().cloned().collect();
     schemas.extend(custom.into_iter().filter(|(name, _)| !builtin.contains(name)));
     let definitions: Object =
-        schemas.into_iter().map(|(name, schema)| (name, schema::in_v2(schema))).collect();
+        schemas.into_iter().map(|(name, schema)| (name, schema::to_v2(schema))).collect();
 
-    let mut paths: Object = items.into_iter().map(|(path, i)| (path, path_item(i))).collect();
-    let parameters = shared::parameters(&mut paths);
+    let mut paths: Object =
+        items.into_iter().map(|(path, i)| (path, convert_path_item(i))).collect();
+    let parameters = shared::extract_parameters(&mut paths);
     json!({
         "swagger": "2.0",
         "info": super::builtin_info(),
@@ -77,22 +80,26 @@ pub fn document(
     })
 }
 
-fn path_item(item: Value) -> Value {
+fn convert_path_item(item: Value) -> Value {
     let Value::Object(item) = item else { return item };
     let convert = |(key, value): (String, Value)| {
-        let value = if key == "parameters" { parameters(value) } else { operation(&key, value) };
+        let value = if key == "parameters" {
+            convert_parameters(value)
+        } else {
+            convert_operation(&key, value)
+        };
         (key, value)
     };
     Value::Object(item.into_iter().map(convert).collect())
 }
 
-fn parameters(list: Value) -> Value {
+fn convert_parameters(list: Value) -> Value {
     let Value::Array(list) = list else { return list };
-    list.into_iter().map(parameter).collect()
+    list.into_iter().map(convert_parameter).collect()
 }
 
-/// A parameter, whose schema v2 writes beside its name.
-fn parameter(mut parameter: Value) -> Value {
+/// Converts a parameter to v2, which inlines the fields of its schema.
+fn convert_parameter(mut parameter: Value) -> Value {
     let Some(object) = parameter.as_object_mut() else { return parameter };
     if let Some(Value::Object(schema)) = object.remove("schema") {
         object.extend(schema);
@@ -100,16 +107,16 @@ fn parameter(mut parameter: Value) -> Value {
     parameter
 }
 
-fn operation(method: &str, operation: Value) -> Value {
+fn convert_operation(method: &str, operation: Value) -> Value {
     let Value::Object(mut operation) = operation else { return operation };
     let mut params = match operation.remove("parameters") {
-        Some(Value::Array(list)) => list.into_iter().map(self::parameter).collect(),
+        Some(Value::Array(list)) => list.into_iter().map(self::convert_parameter).collect(),
         _ => Vec::new(),
     };
     let mut produces = Vec::new();
     if let Some(Value::Object(responses)) = operation.get_mut("responses") {
         for response in responses.values_mut() {
-            let (media, schema) = content(response);
+            let (media, schema) = take_content(response);
             if !media.is_empty() {
                 produces = media;
             }
@@ -120,13 +127,13 @@ fn operation(method: &str, operation: Value) -> Value {
     }
     let builtin = produces.iter().any(|media| media == "application/vnd.kubernetes.protobuf");
     let mut consumes: Vec<Value> = match operation.contains_key("x-kubernetes-action") {
-        // Built-ins are served by one function for all forms, which takes any.
+        // Built-ins share one handler that accepts any media type.
         true if builtin => vec!["*/*".into()],
         _ => produces.clone(),
     };
     if let Some(mut request) = operation.remove("requestBody") {
         let required = request["required"] == true;
-        let (media, schema) = content(&mut request);
+        let (media, schema) = take_content(&mut request);
         let mut body = json!({"in": "body", "name": "body"});
         if required {
             body["required"] = true.into();
@@ -149,17 +156,17 @@ fn operation(method: &str, operation: Value) -> Value {
     Value::Object(operation)
 }
 
-/// Takes out the media types of a body, and its schema, which is the same for all.
-fn content(body: &mut Value) -> (Vec<Value>, Option<Value>) {
+/// Removes `content` from a request or response. Returns its media types and the schema they share.
+fn take_content(body: &mut Value) -> (Vec<Value>, Option<Value>) {
     let content = body.as_object_mut().and_then(|body| body.remove("content"));
     let Some(Value::Object(content)) = content else { return (Vec::new(), None) };
     let mut schema = None;
     let mut media = Vec::with_capacity(content.len());
-    for (name, mut form) in content {
-        schema = schema.or_else(|| form.get_mut("schema").map(Value::take));
+    for (name, mut media_type) in content {
+        schema = schema.or_else(|| media_type.get_mut("schema").map(Value::take));
         media.push(name.into());
     }
-    (media, schema.map(schema::in_v2))
+    (media, schema.map(schema::to_v2))
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! From JSON to the compact tree. The schema has been through CRD validation or is our own: members
-//! of a wrong type are read as absent, constructs that structural schemas forbid are refused.
+//! Compiles a JSON schema into a [`Node`] tree.
+//!
+//! The schema is either built in or has passed CRD validation, so keywords of the wrong type are
+//! simply ignored. Constructs that structural schemas forbid are rejected.
 
-use fp_cel::program::Effort;
+use fp_cel::program::CompileBudget;
 use fp_object::field::{FieldError, Path};
 use fp_object::{Object, Value};
 
@@ -10,11 +12,11 @@ use super::node::{
     Additional, Bound, Checks, ListType, MAX_DEPTH, MAX_NODES, Node, Pattern, Rule, RuleSet,
 };
 use super::types::Types;
-use super::validate::choices::Choices;
+use super::validate::enum_values::EnumValues;
 use super::validate::format::Format;
 use crate::canceled;
 
-/// Constructs of JSON schema that have no place in a structural schema
+/// The JSON schema keywords that structural schemas forbid, each with its name in error messages
 /// (`apiserver/schema/convert.go`).
 pub const UNSUPPORTED: [(&str, &str); 7] = [
     ("id", "id"),
@@ -26,15 +28,15 @@ pub const UNSUPPORTED: [(&str, &str); 7] = [
     ("definitions", "definitions"),
 ];
 
-pub fn compile(schema: &Value, effort: &Effort) -> Result<Node, Error> {
-    size(schema).map_err(|why| Error(FieldError::invalid(Path::Root, "", why)))?;
-    let mut root = schema_node(schema, effort, &Path::Root)?;
+pub fn compile(schema: &Value, effort: &CompileBudget) -> Result<Node, Error> {
+    check_size(schema).map_err(|detail| Error(FieldError::invalid(Path::Root, "", detail)))?;
+    let mut root = compile_node(schema, effort, &Path::Root)?;
     expressions::compile(&mut root, effort);
     Ok(root)
 }
 
-/// Whether the schema keeps to [`MAX_DEPTH`] and [`MAX_NODES`]; walks without recursion.
-pub fn size(schema: &Value) -> Result<(), String> {
+/// Checks the schema against [`MAX_DEPTH`] and [`MAX_NODES`] without recursing.
+pub fn check_size(schema: &Value) -> Result<(), String> {
     let mut stack = vec![(schema, 1)];
     let mut nodes = 0;
     while let Some((schema, depth)) = stack.pop() {
@@ -45,13 +47,13 @@ pub fn size(schema: &Value) -> Result<(), String> {
         if nodes > MAX_NODES {
             return Err(format!("must not have more than {MAX_NODES} properties"));
         }
-        each_child(schema, &mut |child| stack.push((child, depth + 1)));
+        for_each_child(schema, &mut |child| stack.push((child, depth + 1)));
     }
     Ok(())
 }
 
-/// Calls `f` with every schema directly inside this one.
-pub fn each_child<'a>(schema: &'a Value, f: &mut dyn FnMut(&'a Value)) {
+/// Calls `f` with each direct subschema.
+pub fn for_each_child<'a>(schema: &'a Value, f: &mut dyn FnMut(&'a Value)) {
     let Some(schema) = schema.as_object() else { return };
     for key in ["items", "additionalProperties", "additionalItems", "not"] {
         match schema.get(key) {
@@ -72,15 +74,15 @@ pub fn each_child<'a>(schema: &'a Value, f: &mut dyn FnMut(&'a Value)) {
     }
 }
 
-fn schema_node(schema: &Value, effort: &Effort, path: &Path<'_>) -> Result<Node, Error> {
+fn compile_node(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
     if canceled::is_set() {
         return Err(Error(FieldError::internal(path, "canceled")));
     }
     let Some(schema) = schema.as_object() else { return Ok(Node::default()) };
-    for (key, shown) in UNSUPPORTED {
+    for (key, display_name) in UNSUPPORTED {
         if schema.get(key).is_some_and(is_set) {
-            let why = format!("OpenAPIV3Schema '{shown}' is not supported");
-            return Err(Error(FieldError::invalid(path, "", why)));
+            let detail = format!("OpenAPIV3Schema '{display_name}' is not supported");
+            return Err(Error(FieldError::invalid(path, "", detail)));
         }
     }
     let mut node = Node {
@@ -97,16 +99,16 @@ fn schema_node(schema: &Value, effort: &Effort, path: &Path<'_>) -> Result<Node,
         schema.get("format").and_then(Value::as_str).and_then(|f| Format::parse(f, node.types));
     if let Some(items) = schema.get("items") {
         if items.is_array() {
-            let why = "OpenAPIV3Schema 'items' must be a schema, but is an array";
-            return Err(Error(FieldError::invalid(path, "", why)));
+            let detail = "OpenAPIV3Schema 'items' must be a schema, but is an array";
+            return Err(Error(FieldError::invalid(path, "", detail)));
         }
-        node.items = Some(Box::new(schema_node(items, effort, &path.child("items"))?));
+        node.items = Some(Box::new(compile_node(items, effort, &path.child("items"))?));
     }
     if let Some(properties) = schema.get("properties").and_then(Value::as_object) {
-        let up = path.child("properties");
+        let parent = path.child("properties");
         let mut out = Vec::with_capacity(properties.len());
         for (name, child) in properties {
-            out.push((name.as_str().into(), schema_node(child, effort, &up.key(name))?));
+            out.push((name.as_str().into(), compile_node(child, effort, &parent.key(name))?));
         }
         out.sort_by(|(a, _): &(Box<str>, Node), (b, _)| a.cmp(b));
         node.properties = out.into();
@@ -116,18 +118,18 @@ fn schema_node(schema: &Value, effort: &Effort, path: &Path<'_>) -> Result<Node,
         Some(Value::Bool(false)) => Additional::Forbidden,
         Some(child @ Value::Object(_)) => {
             let at = path.child("additionalProperties");
-            Additional::Schema(Box::new(schema_node(child, effort, &at)?))
+            Additional::Schema(Box::new(compile_node(child, effort, &at)?))
         }
         Some(_) => Additional::Any,
     };
-    node.checks = value_checks(schema, effort, path)?;
+    node.checks = compile_checks(schema, effort, path)?;
     node.has_rules = has_rules(&node);
     Ok(node)
 }
 
-fn value_checks(
+fn compile_checks(
     schema: &Object,
-    effort: &Effort,
+    effort: &CompileBudget,
     path: &Path<'_>,
 ) -> Result<Option<Box<Checks>>, Error> {
     const KEYS: [&str; 16] = [
@@ -158,16 +160,16 @@ fn value_checks(
     let pattern = match schema.get("pattern").and_then(Value::as_str) {
         None | Some("") => None,
         Some(text) => {
-            let regex = effort.patterns.compile(text).map_err(|why| {
-                let why = format!("must be a valid regular expression, but isn't: {why}");
-                Error(FieldError::invalid(path.child("pattern"), text, why))
+            let regex = effort.patterns.compile(text).map_err(|detail| {
+                let detail = format!("must be a valid regular expression, but isn't: {detail}");
+                Error(FieldError::invalid(path.child("pattern"), text, detail))
             })?;
             Some(Pattern { text: text.into(), regex })
         }
     };
     let not = match schema.get("not") {
         Some(child @ Value::Object(_)) => {
-            Some(Box::new(nested(child, effort, &path.child("not"))?))
+            Some(Box::new(compile_nested(child, effort, &path.child("not"))?))
         }
         _ => None,
     };
@@ -182,33 +184,36 @@ fn value_checks(
         min_items: integer(schema, "minItems"),
         max_properties: integer(schema, "maxProperties"),
         min_properties: integer(schema, "minProperties"),
-        required: texts(schema, "required"),
-        choices: Choices::new(
+        required: string_list(schema, "required"),
+        enum_values: EnumValues::new(
             schema.get("enum").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default(),
         ),
-        all_of: junctor(schema, "allOf", effort, path)?,
-        any_of: junctor(schema, "anyOf", effort, path)?,
-        one_of: junctor(schema, "oneOf", effort, path)?,
+        all_of: compile_junctor(schema, "allOf", effort, path)?,
+        any_of: compile_junctor(schema, "anyOf", effort, path)?,
+        one_of: compile_junctor(schema, "oneOf", effort, path)?,
         not,
     })))
 }
 
-fn junctor(
+fn compile_junctor(
     schema: &Object,
     key: &str,
-    effort: &Effort,
+    effort: &CompileBudget,
     path: &Path<'_>,
 ) -> Result<Box<[Node]>, Error> {
     let Some(list) = schema.get(key).and_then(Value::as_array) else {
         return Ok(Box::default());
     };
-    let up = path.child(key);
-    list.iter().enumerate().map(|(i, child)| nested(child, effort, &up.index(i))).collect()
+    let parent = path.child(key);
+    list.iter()
+        .enumerate()
+        .map(|(i, child)| compile_nested(child, effort, &parent.index(i)))
+        .collect()
 }
 
-/// A schema under a junctor, where rules have no place.
-fn nested(schema: &Value, effort: &Effort, path: &Path<'_>) -> Result<Node, Error> {
-    let node = schema_node(schema, effort, path)?;
+/// Compiles a schema inside `allOf`, `anyOf`, `oneOf` or `not`, where CEL rules are forbidden.
+fn compile_nested(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
+    let node = compile_node(schema, effort, path)?;
     if node.has_rules {
         let at = path.child("x-kubernetes-validations");
         return Err(Error(FieldError::forbidden(at, "must be empty to be structural")));
@@ -223,7 +228,7 @@ fn rule_set(schema: &Object) -> Option<Box<RuleSet>> {
         Rule {
             text: text("rule").trim().into(),
             message: text("message").trim().into(),
-            message_text: text("messageExpression").into(),
+            message_expression: text("messageExpression").into(),
             reason: rule.get("reason").and_then(Value::as_str).map(Into::into),
             field_path: text("fieldPath").trim_start_matches('.').into(),
             optional_old_self: rule.get("optionalOldSelf") == Some(&Value::Bool(true)),
@@ -252,12 +257,12 @@ fn types(schema: &Object) -> Types {
 fn list_type(schema: &Object) -> ListType {
     match schema.get("x-kubernetes-list-type").and_then(Value::as_str) {
         Some("set") => ListType::Set,
-        Some("map") => ListType::Map(texts(schema, "x-kubernetes-list-map-keys")),
+        Some("map") => ListType::Map(string_list(schema, "x-kubernetes-list-map-keys")),
         _ => ListType::Atomic,
     }
 }
 
-/// Whether a member says anything: Go reads an empty string or map as absent.
+/// Returns whether a keyword is set. Go treats empty strings and maps as unset.
 pub fn is_set(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -276,19 +281,19 @@ fn integer(schema: &Object, key: &str) -> Option<i64> {
     value.as_i64().or_else(|| value.as_f64().map(|f| f as i64))
 }
 
-fn texts(schema: &Object, key: &str) -> Box<[Box<str>]> {
+fn string_list(schema: &Object, key: &str) -> Box<[Box<str>]> {
     let list = schema.get(key).and_then(Value::as_array);
     list.into_iter().flatten().filter_map(Value::as_str).map(Into::into).collect()
 }
 
-/// Why a schema does not compile.
+/// A schema compilation error.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(pub FieldError);
 
 impl Error {
-    /// What is wrong with every object of the schema.
-    pub(super) fn broken(&self) -> FieldError {
+    /// Returns the error reported for every object validated against the broken schema.
+    pub(super) fn to_validation_error(&self) -> FieldError {
         FieldError::internal(
             Path::Root,
             format!("the schema of the resource cannot be used: {self}"),

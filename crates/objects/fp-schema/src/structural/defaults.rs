@@ -1,6 +1,5 @@
-//! Defaults without what the server would take away again: fields that the schema does not know,
-//! and, within embedded resources, what is no valid metadata
-//! (`apiserver/schema/defaulting/prune.go`).
+//! Prunes a schema's defaults, removing unknown fields and invalid metadata of embedded resources.
+//! The server would drop these from objects anyway (`apiserver/schema/defaulting/prune.go`).
 
 use fp_object::{Object, Value};
 use serde_json::json;
@@ -8,28 +7,29 @@ use serde_json::json;
 use super::node::{Additional, Node};
 use super::{embedded, prune};
 
-/// A place within the `metadata`, `apiVersion` or `kind` of an embedded resource: the names that
-/// lead there, `None` for an item of a list.
+/// A path into the `metadata`, `apiVersion` or `kind` of an embedded resource. `name` is `None` for
+/// a list item.
 #[derive(Clone, Copy)]
-pub struct Inside<'a> {
-    up: Option<&'a Inside<'a>>,
+pub struct MetaPath<'a> {
+    parent: Option<&'a MetaPath<'a>>,
     name: Option<&'a str>,
 }
 
-impl<'a> Inside<'a> {
-    /// The place of a member of an embedded resource, or of a member within its metadata.
-    pub fn member(up: Option<&'a Self>, embedded: bool, name: &'a str) -> Option<Self> {
-        let enters = embedded && matches!(name, "metadata" | "apiVersion" | "kind");
-        (up.is_some() || enters).then_some(Self { up, name: Some(name) })
+impl<'a> MetaPath<'a> {
+    /// Returns the path of member `name`, or `None` if it is outside the meta fields of an embedded
+    /// resource.
+    pub fn member(parent: Option<&'a Self>, embedded: bool, name: &'a str) -> Option<Self> {
+        let is_meta_field = embedded && matches!(name, "metadata" | "apiVersion" | "kind");
+        (parent.is_some() || is_meta_field).then_some(Self { parent, name: Some(name) })
     }
 
-    pub fn item(up: Option<&'a Self>) -> Option<Self> {
-        up.map(|up| Self { up: Some(up), name: None })
+    pub fn item(parent: Option<&'a Self>) -> Option<Self> {
+        parent.map(|parent| Self { parent: Some(parent), name: None })
     }
 
-    /// An embedded resource in which only this value is set, and what every resource has.
-    pub fn resource(&self, value: Value) -> Object {
-        let mut resource = match self.surround(value) {
+    /// Builds a minimal resource that contains `value` at this path.
+    pub fn wrap_in_resource(&self, value: Value) -> Object {
+        let mut resource = match self.wrap(value) {
             Value::Object(object) => object,
             _ => Object::new(),
         };
@@ -39,63 +39,63 @@ impl<'a> Inside<'a> {
         resource
     }
 
-    fn surround(&self, value: Value) -> Value {
-        let around = match self.name {
+    fn wrap(&self, value: Value) -> Value {
+        let container = match self.name {
             Some(name) => json!({ name: value }),
             None => json!([value]),
         };
-        match self.up {
-            Some(up) => up.surround(around),
-            None => around,
+        match self.parent {
+            Some(parent) => parent.wrap(container),
+            None => container,
         }
     }
 
-    /// The value at this place of such a resource.
+    /// Takes the value at this path out of `resource`.
     fn take(&self, resource: &mut Value) -> Option<Value> {
-        let around = self.within(resource)?;
+        let container = self.container_mut(resource)?;
         match self.name {
-            Some(name) => around.get_mut(name).map(Value::take),
-            None => around.get_mut(0).map(Value::take),
+            Some(name) => container.get_mut(name).map(Value::take),
+            None => container.get_mut(0).map(Value::take),
         }
     }
 
-    fn within<'v>(&self, resource: &'v mut Value) -> Option<&'v mut Value> {
-        let Some(up) = self.up else { return Some(resource) };
-        let around = up.within(resource)?;
-        match up.name {
-            Some(name) => around.get_mut(name),
-            None => around.get_mut(0),
+    fn container_mut<'v>(&self, resource: &'v mut Value) -> Option<&'v mut Value> {
+        let Some(parent) = self.parent else { return Some(resource) };
+        let container = parent.container_mut(resource)?;
+        match parent.name {
+            Some(name) => container.get_mut(name),
+            None => container.get_mut(0),
         }
     }
 }
 
-/// Prunes the defaults of the schema and of all below it.
-pub fn prune(node: &mut Node, inside: Option<&Inside<'_>>) {
-    let inside = inside.filter(|_| !node.embedded);
+/// Prunes the defaults of `node` and all its descendants.
+pub fn prune(node: &mut Node, meta_path: Option<&MetaPath<'_>>) {
+    let meta_path = meta_path.filter(|_| !node.embedded);
     if let Some(default) = node.default.take() {
-        node.default = match inside {
-            None => Some(pruned(default, node)),
-            Some(inside) => {
-                let mut resource = inside.resource(default);
-                // What cannot be read is dropped, so there is no error.
+        node.default = match meta_path {
+            None => Some(prune_default(default, node)),
+            Some(meta_path) => {
+                let mut resource = meta_path.wrap_in_resource(default);
+                // Invalid fields are dropped rather than reported.
                 let _ = embedded::coerce_root(&mut resource, false, true);
-                inside.take(&mut Value::Object(resource))
+                meta_path.take(&mut Value::Object(resource))
             }
         };
     }
     if let Some(items) = &mut node.items {
-        prune(items, Inside::item(inside).as_ref());
+        prune(items, MetaPath::item(meta_path).as_ref());
     }
-    if let Additional::Schema(others) = &mut node.additional {
-        prune(others, Inside::item(inside).as_ref());
+    if let Additional::Schema(additional) = &mut node.additional {
+        prune(additional, MetaPath::item(meta_path).as_ref());
     }
     let embedded = node.embedded;
     for (name, child) in &mut node.properties {
-        prune(child, Inside::member(inside, embedded, name).as_ref());
+        prune(child, MetaPath::member(meta_path, embedded, name).as_ref());
     }
 }
 
-fn pruned(mut default: Value, node: &Node) -> Value {
+fn prune_default(mut default: Value, node: &Node) -> Value {
     prune::value(&mut default, node);
     let _ = embedded::coerce_value(&mut default, node);
     default

@@ -1,5 +1,7 @@
-//! `apiVersion`, `kind` and `metadata` at the root and in embedded resources: decoded as
-//! Kubernetes' `ObjectMeta` would be, and validated where embedded (`apiserver/schema/objectmeta`).
+//! Handles `apiVersion`, `kind` and `metadata` in custom resources (`apiserver/schema/objectmeta`).
+//!
+//! Metadata is coerced to Kubernetes' `ObjectMeta`, both at the root and in embedded resources.
+//! Embedded resources are also validated here.
 
 use fp_go::time::{self, Layout};
 use fp_object::field::{FieldError, Path};
@@ -8,59 +10,63 @@ use fp_object::{Object, Value, names, object_meta};
 
 use super::node::Node;
 
-/// How a member of `ObjectMeta` is decoded.
-enum Kind {
-    Text,
+/// The type of an `ObjectMeta` field.
+enum MetaType {
+    String,
     Int,
     Bool,
     Time,
-    TextMap,
-    TextList,
-    List(&'static str, &'static [(&'static str, Kind)]),
+    StringMap,
+    StringList,
+    List(&'static str, &'static [(&'static str, MetaType)]),
     Any,
 }
 
-const OBJECT_META: &[(&str, Kind)] = &[
-    ("name", Kind::Text),
-    ("generateName", Kind::Text),
-    ("namespace", Kind::Text),
-    ("selfLink", Kind::Text),
-    ("uid", Kind::Text),
-    ("resourceVersion", Kind::Text),
-    ("generation", Kind::Int),
-    ("creationTimestamp", Kind::Time),
-    ("deletionTimestamp", Kind::Time),
-    ("deletionGracePeriodSeconds", Kind::Int),
-    ("labels", Kind::TextMap),
-    ("annotations", Kind::TextMap),
-    ("ownerReferences", Kind::List("OwnerReference", OWNER_REFERENCE)),
-    ("finalizers", Kind::TextList),
-    ("managedFields", Kind::List("ManagedFieldsEntry", MANAGED_FIELDS)),
+const OBJECT_META: &[(&str, MetaType)] = &[
+    ("name", MetaType::String),
+    ("generateName", MetaType::String),
+    ("namespace", MetaType::String),
+    ("selfLink", MetaType::String),
+    ("uid", MetaType::String),
+    ("resourceVersion", MetaType::String),
+    ("generation", MetaType::Int),
+    ("creationTimestamp", MetaType::Time),
+    ("deletionTimestamp", MetaType::Time),
+    ("deletionGracePeriodSeconds", MetaType::Int),
+    ("labels", MetaType::StringMap),
+    ("annotations", MetaType::StringMap),
+    ("ownerReferences", MetaType::List("OwnerReference", OWNER_REFERENCE)),
+    ("finalizers", MetaType::StringList),
+    ("managedFields", MetaType::List("ManagedFieldsEntry", MANAGED_FIELDS)),
 ];
 
-const OWNER_REFERENCE: &[(&str, Kind)] = &[
-    ("apiVersion", Kind::Text),
-    ("kind", Kind::Text),
-    ("name", Kind::Text),
-    ("uid", Kind::Text),
-    ("controller", Kind::Bool),
-    ("blockOwnerDeletion", Kind::Bool),
+const OWNER_REFERENCE: &[(&str, MetaType)] = &[
+    ("apiVersion", MetaType::String),
+    ("kind", MetaType::String),
+    ("name", MetaType::String),
+    ("uid", MetaType::String),
+    ("controller", MetaType::Bool),
+    ("blockOwnerDeletion", MetaType::Bool),
 ];
 
-const MANAGED_FIELDS: &[(&str, Kind)] = &[
-    ("manager", Kind::Text),
-    ("operation", Kind::Text),
-    ("apiVersion", Kind::Text),
-    ("time", Kind::Time),
-    ("fieldsType", Kind::Text),
-    ("fieldsV1", Kind::Any),
-    ("subresource", Kind::Text),
+const MANAGED_FIELDS: &[(&str, MetaType)] = &[
+    ("manager", MetaType::String),
+    ("operation", MetaType::String),
+    ("apiVersion", MetaType::String),
+    ("time", MetaType::Time),
+    ("fieldsType", MetaType::String),
+    ("fieldsV1", MetaType::Any),
+    ("subresource", MetaType::String),
 ];
 
-/// Decodes the root's metadata. The paths of unknown members are returned when `report` is set; an
-/// error is Go's message.
-pub fn coerce_root(object: &mut Object, report: bool, drop: bool) -> Result<Vec<String>, String> {
-    let mut decoder = Decoder { report, drop, unknown: Vec::new() };
+/// Coerces the root's metadata. Returns the paths of unknown members if `report` is set. Error
+/// messages match Go's.
+pub fn coerce_root(
+    object: &mut Object,
+    report: bool,
+    drop_invalid: bool,
+) -> Result<Vec<String>, String> {
+    let mut decoder = Decoder { report, drop_invalid, unknown: Vec::new() };
     for key in ["apiVersion", "kind"] {
         if let Some(value) = object.get(key).filter(|v| !v.is_string()) {
             return Err(format!(
@@ -73,28 +79,28 @@ pub fn coerce_root(object: &mut Object, report: bool, drop: bool) -> Result<Vec<
     Ok(decoder.unknown)
 }
 
-/// Decodes the metadata of embedded resources, wherever the schema has some.
+/// Coerces the metadata of all embedded resources in `object`.
 pub fn coerce(
     object: &mut Object,
     root: &Node,
     report: bool,
-    drop: bool,
+    drop_invalid: bool,
 ) -> Result<Vec<String>, FieldError> {
-    let mut decoder = Decoder { report, drop, unknown: Vec::new() };
+    let mut decoder = Decoder { report, drop_invalid, unknown: Vec::new() };
     decoder.object(object, root, false, &Path::Root)?;
     decoder.unknown.sort();
     Ok(decoder.unknown)
 }
 
-/// The same for a value that may be such a resource itself; what is invalid is dropped.
+/// Like [`coerce`], but `value` may itself be an embedded resource. Drops invalid fields.
 pub fn coerce_value(value: &mut Value, node: &Node) -> Result<(), FieldError> {
-    let mut decoder = Decoder { report: false, drop: true, unknown: Vec::new() };
+    let mut decoder = Decoder { report: false, drop_invalid: true, unknown: Vec::new() };
     decoder.value(value, node, &Path::Root)
 }
 
 struct Decoder {
     report: bool,
-    drop: bool,
+    drop_invalid: bool,
     unknown: Vec<String>,
 }
 
@@ -122,7 +128,7 @@ impl Decoder {
         if embedded {
             for key in ["apiVersion", "kind"] {
                 let Some(value) = map.get(key).filter(|v| !v.is_string()) else { continue };
-                if !self.drop {
+                if !self.drop_invalid {
                     return Err(FieldError::invalid(
                         path.child(key),
                         value.clone(),
@@ -131,9 +137,9 @@ impl Decoder {
                 }
                 map.remove(key);
             }
-            let shown = map.get("metadata").cloned();
-            self.metadata(map, path).map_err(|why| {
-                FieldError::invalid(path.child("metadata"), shown.unwrap_or_default(), why)
+            let original = map.get("metadata").cloned();
+            self.metadata(map, path).map_err(|detail| {
+                FieldError::invalid(path.child("metadata"), original.unwrap_or_default(), detail)
             })?;
         }
         for (key, value) in map {
@@ -148,68 +154,70 @@ impl Decoder {
 
     fn metadata(&mut self, map: &mut Object, path: &Path<'_>) -> Result<(), String> {
         let Some(metadata) = map.get_mut("metadata") else { return Ok(()) };
-        let here = path.child("metadata");
+        let child_path = path.child("metadata");
         if metadata.is_null() {
             *metadata = Value::Object(Object::new());
             return Ok(());
         }
         let Some(members) = metadata.as_object_mut() else {
-            let why = format!(
+            let detail = format!(
                 "json: cannot unmarshal {} into Go value of type v1.ObjectMeta",
                 fp_object::json::type_name(metadata)
             );
-            return if self.drop { Ok(()) } else { Err(why) };
+            return if self.drop_invalid { Ok(()) } else { Err(detail) };
         };
-        self.members(members, OBJECT_META, "ObjectMeta", "", &here)
+        self.members(members, OBJECT_META, "ObjectMeta", "", &child_path)
     }
 
-    /// Keeps known members of the right type. Empty ones go, as Go leaves them out.
+    /// Type-checks the members of a struct. Removes unknown members, and empty ones that Go would
+    /// omit.
     fn members(
         &mut self,
         map: &mut Object,
-        kinds: &[(&str, Kind)],
+        fields: &[(&str, MetaType)],
         struct_name: &str,
-        within: &str,
+        go_prefix: &str,
         path: &Path<'_>,
     ) -> Result<(), String> {
         let keys: Vec<String> = map.keys().cloned().collect();
         for key in keys {
-            let here = path.child(&key);
-            let Some((_, kind)) = kinds.iter().find(|(name, _)| *name == key) else {
+            let child_path = path.child(&key);
+            let Some((_, kind)) = fields.iter().find(|(name, _)| *name == key) else {
                 if self.report {
-                    self.unknown.push(here.to_string());
+                    self.unknown.push(child_path.to_string());
                 }
                 map.remove(&key);
                 continue;
             };
             let value = map.get_mut(&key).expect("the key is from the map");
-            let at = if within.is_empty() { key.clone() } else { format!("{within}.{key}") };
-            match self.member(value, kind, struct_name, &at, &here) {
+            let go_path =
+                if go_prefix.is_empty() { key.clone() } else { format!("{go_prefix}.{key}") };
+            match self.member(value, kind, struct_name, &go_path, &child_path) {
                 Ok(true) => {}
                 Ok(false) => {
                     map.remove(&key);
                 }
-                Err(_) if self.drop => {
+                Err(_) if self.drop_invalid => {
                     map.remove(&key);
                 }
-                Err(why) => return Err(why),
+                Err(detail) => return Err(detail),
             }
         }
         Ok(())
     }
 
-    /// Whether the member is worth keeping.
+    /// Type-checks a member and returns whether to keep it.
     fn member(
         &mut self,
         value: &mut Value,
-        kind: &Kind,
+        kind: &MetaType,
         owner: &str,
-        at: &str,
+        go_path: &str,
         path: &Path<'_>,
     ) -> Result<bool, String> {
-        let wrong = |value: &Value, wanted: &str| {
+        let type_error = |value: &Value, expected: &str| {
             Err(format!(
-                "json: cannot unmarshal {} into Go struct field {owner}.{at} of type {wanted}",
+                "json: cannot unmarshal {} into Go struct field {owner}.{go_path} of type {expected}",
                 fp_object::json::type_name(value)
             ))
         };
@@ -217,47 +225,49 @@ impl Decoder {
             return Ok(false);
         }
         match (kind, &mut *value) {
-            (Kind::Any, _) => Ok(true),
-            (Kind::Text, Value::String(text)) => Ok(!text.is_empty()),
-            (Kind::Text, other) => wrong(other, "string"),
-            (Kind::Int, other) => match other.as_i64() {
+            (MetaType::Any, _) => Ok(true),
+            (MetaType::String, Value::String(text)) => Ok(!text.is_empty()),
+            (MetaType::String, other) => type_error(other, "string"),
+            (MetaType::Int, other) => match other.as_i64() {
                 Some(_) => Ok(true),
-                None => wrong(other, "int64"),
+                None => type_error(other, "int64"),
             },
-            (Kind::Bool, Value::Bool(_)) => Ok(true),
-            (Kind::Bool, other) => wrong(other, "bool"),
-            (Kind::Time, Value::String(text)) => {
+            (MetaType::Bool, Value::Bool(_)) => Ok(true),
+            (MetaType::Bool, other) => type_error(other, "bool"),
+            (MetaType::Time, Value::String(text)) => {
                 time::parse_layout(Layout::Seconds, text).map(|_| true)
             }
-            (Kind::Time, other) => wrong(other, "string"),
-            (Kind::TextMap, Value::Object(map)) => {
+            (MetaType::Time, other) => type_error(other, "string"),
+            (MetaType::StringMap, Value::Object(map)) => {
                 for item in map.values_mut() {
                     match item {
                         Value::String(_) => {}
                         Value::Null => *item = "".into(),
-                        other => return wrong(other, "string"),
+                        other => return type_error(other, "string"),
                     }
                 }
                 Ok(!map.is_empty())
             }
-            (Kind::TextMap, other) => wrong(other, "map[string]string"),
-            (Kind::TextList, Value::Array(list)) => {
+            (MetaType::StringMap, other) => type_error(other, "map[string]string"),
+            (MetaType::StringList, Value::Array(list)) => {
                 match list.iter().find(|item| !item.is_string()) {
-                    Some(other) => wrong(other, "string"),
+                    Some(other) => type_error(other, "string"),
                     None => Ok(!list.is_empty()),
                 }
             }
-            (Kind::TextList, other) => wrong(other, "[]string"),
-            (Kind::List(name, kinds), Value::Array(list)) => {
+            (MetaType::StringList, other) => type_error(other, "[]string"),
+            (MetaType::List(name, fields), Value::Array(list)) => {
                 for (i, item) in list.iter_mut().enumerate() {
                     match item {
-                        Value::Object(map) => self.members(map, kinds, name, at, &path.index(i))?,
-                        other => return wrong(other, &format!("v1.{name}")),
+                        Value::Object(map) => {
+                            self.members(map, fields, name, go_path, &path.index(i))?
+                        }
+                        other => return type_error(other, &format!("v1.{name}")),
                     }
                 }
                 Ok(!list.is_empty())
             }
-            (Kind::List(name, _), other) => wrong(other, &format!("[]v1.{name}")),
+            (MetaType::List(name, _), other) => type_error(other, &format!("[]v1.{name}")),
         }
     }
 }
@@ -266,7 +276,7 @@ fn go_type(value: &Value) -> &'static str {
     if value.is_null() { "nil" } else { fp_go::type_of(value) }
 }
 
-/// Validates embedded resources below the root; the root's own metadata is not looked at.
+/// Validates the embedded resources in `object`, but not the root's own metadata.
 pub fn validate(object: &Object, root: &Node, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     for (key, value) in object {
         if let Some(child) = root.property(key) {
@@ -281,7 +291,7 @@ pub fn validate_value(value: &Value, node: &Node, path: &Path<'_>, errors: &mut 
     match value {
         Value::Object(map) => {
             if node.embedded {
-                resource(map, path, errors);
+                validate_resource(map, path, errors);
             }
             validate(map, node, path, errors);
         }
@@ -295,54 +305,54 @@ pub fn validate_value(value: &Value, node: &Node, path: &Path<'_>, errors: &mut 
     }
 }
 
-/// `apiVersion`, `kind` and `metadata` of one embedded resource, or of a default that is one.
-pub fn resource(map: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+/// Validates the `apiVersion`, `kind` and `metadata` of an embedded resource or its default.
+pub fn validate_resource(map: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     for key in ["apiVersion", "kind"] {
-        let here = path.child(key);
+        let child_path = path.child(key);
         match map.get(key) {
-            None => errors.push(FieldError::required(here, "")),
+            None => errors.push(FieldError::required(child_path, "")),
             Some(Value::String(text)) if text.is_empty() => {
-                errors.push(FieldError::invalid(here, "", "must not be empty"));
+                errors.push(FieldError::invalid(child_path, "", "must not be empty"));
             }
             Some(Value::String(text)) if key == "kind" => {
-                let why = names::is_dns1035_label(&text.to_lowercase());
-                if !why.is_empty() {
-                    let why = format!(
+                let detail = names::is_dns1035_label(&text.to_lowercase());
+                if !detail.is_empty() {
+                    let detail = format!(
                         "may have mixed case, but should otherwise match: {}",
-                        why.join(",")
+                        detail.join(",")
                     );
-                    errors.push(FieldError::invalid(here, text.as_str(), why));
+                    errors.push(FieldError::invalid(child_path, text.as_str(), detail));
                 }
             }
             Some(Value::String(text)) if text.matches('/').count() > 1 => {
-                let why = format!("unexpected GroupVersion string: {text}");
-                errors.push(FieldError::invalid(here, text.as_str(), why));
+                let detail = format!("unexpected GroupVersion string: {text}");
+                errors.push(FieldError::invalid(child_path, text.as_str(), detail));
             }
             Some(Value::String(_)) => {}
             Some(other) => {
-                errors.push(FieldError::invalid(here, other.clone(), "must be a string"))
+                errors.push(FieldError::invalid(child_path, other.clone(), "must be a string"))
             }
         }
     }
     let Some(metadata) = map.get("metadata") else { return };
     let mut decoded = Object::from_iter([("metadata".to_owned(), metadata.clone())]);
-    let mut decoder = Decoder { report: false, drop: false, unknown: Vec::new() };
+    let mut decoder = Decoder { report: false, drop_invalid: false, unknown: Vec::new() };
     match decoder.metadata(&mut decoded, path) {
-        Err(why) => {
-            errors.push(FieldError::invalid(path.child("metadata"), metadata.clone(), why));
+        Err(detail) => {
+            errors.push(FieldError::invalid(path.child("metadata"), metadata.clone(), detail));
         }
         Ok(()) => {
-            // A name is not asked for, and the namespace decides whether there is to be one.
+            // The name is optional, and the resource counts as namespaced if it has a namespace.
             if decoded.name().is_empty() {
                 decoded.set_meta("name", "fakename");
             }
             let namespaced = !decoded.namespace().is_empty();
-            let here = path.child("metadata");
+            let child_path = path.child("metadata");
             errors.extend(object_meta::validate(
                 &decoded,
                 namespaced,
                 names::name_is_path_segment,
-                here,
+                child_path,
             ));
         }
     }

@@ -7,18 +7,18 @@ use fp_go::regexp::Regex;
 use fp_object::Value;
 
 use super::types::Types;
-use super::validate::choices::Choices;
+use super::validate::enum_values::EnumValues;
 use super::validate::format::Format;
 
-/// The index of `oldSelf` among the variables of a rule, of which `self` is the first.
+/// The index of the `oldSelf` variable. `self` has index 0.
 const OLD_SELF: usize = 1;
 
-/// How deep a schema may nest.
+/// The maximum nesting depth of a schema.
 pub const MAX_DEPTH: usize = 200;
-/// How many schemas, properties and their like included, one version may hold.
+/// The maximum number of nodes (properties, items and other subschemas) in one version's schema.
 pub const MAX_NODES: usize = 20_000;
 
-/// One schema of the tree.
+/// A node in the compiled schema tree.
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub types: Types,
@@ -34,7 +34,7 @@ pub(crate) struct Node {
     pub additional: Additional,
     pub checks: Option<Box<Checks>>,
     pub rules: Option<Box<RuleSet>>,
-    /// This node or one below it has a rule.
+    /// Whether this node or any descendant has a CEL rule.
     pub has_rules: bool,
 }
 
@@ -44,7 +44,7 @@ impl Node {
         Some(&self.properties[at].1)
     }
 
-    /// The schema of a member: its own or that of `additionalProperties`.
+    /// Returns the schema of a member, falling back to `additionalProperties`.
     pub fn member(&self, name: &str) -> Option<&Node> {
         self.property(name).or_else(|| self.additional.schema())
     }
@@ -52,10 +52,10 @@ impl Node {
 
 #[derive(Debug, Default)]
 pub(crate) enum Additional {
-    /// Not given: unknown members are pruned.
+    /// Unset, so unknown members are pruned.
     #[default]
     None,
-    /// `true` or `{}`... without a schema of its own.
+    /// `true`, so any member is allowed.
     Any,
     /// `false`.
     Forbidden,
@@ -79,7 +79,7 @@ pub(crate) enum ListType {
     Map(Box<[Box<str>]>),
 }
 
-/// The value validations, which most nodes lack.
+/// The value validations of a node. Most nodes have none.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
     pub maximum: Option<Bound>,
@@ -93,7 +93,7 @@ pub(crate) struct Checks {
     pub max_properties: Option<i64>,
     pub min_properties: Option<i64>,
     pub required: Box<[Box<str>]>,
-    pub choices: Choices,
+    pub enum_values: EnumValues,
     pub all_of: Box<[Node]>,
     pub any_of: Box<[Node]>,
     pub one_of: Box<[Node]>,
@@ -112,27 +112,28 @@ pub(crate) struct Pattern {
     pub regex: Arc<Regex>,
 }
 
-/// The rules of one schema.
+/// The rules of one schema node.
 #[derive(Debug)]
 pub(crate) struct RuleSet {
-    /// What the rules see; `None`: expressions cannot see the value.
+    /// The type of `self`, or `None` if expressions cannot access the value.
     pub decl: Option<Arc<Decl>>,
     pub list: Box<[Rule]>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Rule {
-    /// Trimmed, as are the messages.
+    /// The source of the rule, trimmed.
     pub text: Box<str>,
     pub message: Box<str>,
-    pub message_text: Box<str>,
+    pub message_expression: Box<str>,
     pub reason: Option<Box<str>>,
-    /// Relative to the node, without the leading dot.
+    /// The path to report errors at, relative to the node and without the leading dot.
     pub field_path: Box<str>,
     pub optional_old_self: bool,
-    /// `None`: there is no rule, or nothing to see. An error is why it does not compile.
+    /// The compiled rule or its compile error. `None` if the rule is empty or the value is
+    /// inaccessible.
     pub program: Option<Result<Program, Box<str>>>,
-    /// Of `messageExpression`, if it and the rule are there.
+    /// The compiled `messageExpression`. Only set if there is one and the rule itself compiled.
     pub message_program: Option<Result<Program, Box<str>>>,
 }
 

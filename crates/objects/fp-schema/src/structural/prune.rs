@@ -1,12 +1,12 @@
-//! Pruning of unknown fields and of nulls, and defaulting
-//! (`apiserver/schema/pruning`, `apiserver/schema/defaulting`).
+//! Prunes unknown fields and nulls, and applies defaults (`apiserver/schema/pruning`,
+//! `apiserver/schema/defaulting`).
 
 use fp_object::field::Path;
 use fp_object::{Object, Value};
 
 use super::node::{Additional, Node};
 
-/// Members that every resource has, whether its schema names them or not.
+/// Members that every resource has, even if its schema does not declare them.
 const META: [&str; 3] = ["apiVersion", "kind", "metadata"];
 
 pub fn prune(object: &mut Object, root: &Node, report: bool) -> Vec<String> {
@@ -20,7 +20,7 @@ pub fn prune(object: &mut Object, root: &Node, report: bool) -> Vec<String> {
     pruner.unknown
 }
 
-/// Prunes a value that is no resource of its own.
+/// Prunes a value that is not the root of an object.
 pub fn value(value: &mut Value, node: &Node) {
     Pruner { report: false, unknown: Vec::new() }.value(value, Some(node), &Path::Root);
 }
@@ -31,7 +31,7 @@ struct Pruner {
 }
 
 impl Pruner {
-    /// `node` is `None` where nothing is known of the value: its members all go.
+    /// Prunes `value`. If it has no schema (`node` is `None`), all its members are removed.
     fn value(&mut self, value: &mut Value, node: Option<&Node>, path: &Path<'_>) {
         if let Some(node) = node.filter(|n| n.preserve_unknown) {
             return self.descend(value, node, path);
@@ -40,7 +40,7 @@ impl Pruner {
             Value::Object(map) => match node {
                 Some(node) => self.object(map, node, node.embedded, path),
                 None => {
-                    map.keys().for_each(|key| self.note(&path.child(key)));
+                    map.keys().for_each(|key| self.record_unknown(&path.child(key)));
                     map.clear();
                 }
             },
@@ -60,27 +60,28 @@ impl Pruner {
             if resource && META.contains(&&**key) {
                 return true;
             }
-            let here = path.child(key);
+            let child_path = path.child(key);
             if let Some(child) = node.property(key) {
-                self.value(value, Some(child), &here);
+                self.value(value, Some(child), &child_path);
                 return true;
             }
             match &node.additional {
                 Additional::None => {
                     if !at_root || !META.contains(&&**key) {
-                        self.note(&here);
+                        self.record_unknown(&child_path);
                     }
                     false
                 }
                 other => {
-                    self.value(value, other.schema(), &here);
+                    self.value(value, other.schema(), &child_path);
                     true
                 }
             }
         });
     }
 
-    /// Under `x-kubernetes-preserve-unknown-fields` only what the schema names is pruned inside.
+    /// Handles `x-kubernetes-preserve-unknown-fields`: keeps unknown members, but still prunes
+    /// inside the declared ones.
     fn descend(&mut self, value: &mut Value, node: &Node, path: &Path<'_>) {
         match value {
             Value::Object(map) => self.descend_object(map, node, node.embedded, path),
@@ -99,72 +100,73 @@ impl Pruner {
             if resource && META.contains(&&**key) {
                 continue;
             }
-            let here = path.child(key);
+            let child_path = path.child(key);
             if let Some(child) = node.property(key) {
-                self.value(value, Some(child), &here);
+                self.value(value, Some(child), &child_path);
             } else if !matches!(node.additional, Additional::None) {
-                self.value(value, node.additional.schema(), &here);
+                self.value(value, node.additional.schema(), &child_path);
             }
         }
     }
 
-    fn note(&mut self, path: &Path<'_>) {
+    fn record_unknown(&mut self, path: &Path<'_>) {
         if self.report {
             self.unknown.push(path.to_string());
         }
     }
 }
 
-/// Removes members that are null where their schema neither allows null nor has a default.
-pub fn nulls(object: &mut Object, node: &Node) {
+/// Removes null members that are not nullable and have no default.
+pub fn remove_nulls(object: &mut Object, node: &Node) {
     object.retain(|key, value| {
         let Some(child) = node.member(key) else { return true };
         if value.is_null() {
             return child.nullable || child.default.is_some();
         }
-        nulls_in(value, child);
+        remove_nulls_in(value, child);
         true
     });
 }
 
-fn nulls_in(value: &mut Value, node: &Node) {
+fn remove_nulls_in(value: &mut Value, node: &Node) {
     match value {
-        Value::Object(map) => nulls(map, node),
+        Value::Object(map) => remove_nulls(map, node),
         Value::Array(list) => {
             if let Some(items) = &node.items {
-                list.iter_mut().for_each(|item| nulls_in(item, items));
+                list.iter_mut().for_each(|item| remove_nulls_in(item, items));
             }
         }
         _ => {}
     }
 }
 
-/// How much memory defaults may take in one object. A request has at most 3 MiB.
+/// The maximum memory that defaults may add to one object. For comparison, a request body is at
+/// most 3 MiB.
 const DEFAULTS_BYTES_MAX: usize = 16 << 20;
 
-/// Fills in defaults where a member is absent, or null against its schema.
+/// Applies defaults to members that are missing, or that are null but not nullable.
 ///
 /// # Errors
-/// If they take too much memory: a small object may have many places for a large default. The rest
-/// is not filled in.
-pub fn default(object: &mut Object, node: &Node) -> Result<(), String> {
-    Defaults { bytes_left: DEFAULTS_BYTES_MAX }.object(object, node).ok_or_else(|| {
-        format!("the defaults of its schema take more than {} MiB", DEFAULTS_BYTES_MAX >> 20)
+/// Fails if the defaults use too much memory, which can happen when a large default is applied many
+/// times. The object is then only partially defaulted.
+pub fn apply_defaults(object: &mut Object, node: &Node) -> Result<(), String> {
+    Defaulter { bytes_left: DEFAULTS_BYTES_MAX }.object(object, node).ok_or_else(|| {
+        format!("schema defaults exceed the limit of {} MiB", DEFAULTS_BYTES_MAX >> 20)
     })
 }
 
-struct Defaults {
+struct Defaulter {
     bytes_left: usize,
 }
 
-impl Defaults {
-    /// A copy of a default, if there is room for it.
+impl Defaulter {
+    /// Clones a default. Returns `None` if that would exceed the memory limit.
     fn copy(&mut self, default: &Value) -> Option<Value> {
-        self.bytes_left = self.bytes_left.checked_sub(memory(default))?;
+        self.bytes_left = self.bytes_left.checked_sub(estimate_memory(default))?;
         Some(default.clone())
     }
 
-    /// `None`: there was no room for all defaults.
+    /// Applies defaults to an object. Returns `None` if the memory limit is reached.
     fn object(&mut self, object: &mut Object, node: &Node) -> Option<()> {
         for (name, child) in &node.properties {
             let Some(default) = &child.default else { continue };
@@ -180,7 +182,7 @@ impl Defaults {
             if let Some(child) = node.property(key) {
                 self.value(value, child)?;
             } else if let Some(child) = node.additional.schema() {
-                self.null(value, child)?;
+                self.replace_null(value, child)?;
                 self.value(value, child)?;
             }
         }
@@ -193,7 +195,7 @@ impl Defaults {
             Value::Array(list) => {
                 let Some(items) = &node.items else { return Some(()) };
                 for item in list {
-                    self.null(item, items)?;
+                    self.replace_null(item, items)?;
                     self.value(item, items)?;
                 }
                 Some(())
@@ -202,7 +204,7 @@ impl Defaults {
         }
     }
 
-    fn null(&mut self, value: &mut Value, node: &Node) -> Option<()> {
+    fn replace_null(&mut self, value: &mut Value, node: &Node) -> Option<()> {
         if value.is_null()
             && !node.nullable
             && let Some(default) = &node.default
@@ -213,14 +215,16 @@ impl Defaults {
     }
 }
 
-/// About how much memory a value takes.
-fn memory(value: &Value) -> usize {
-    const PARTS: usize = 64;
-    PARTS
+/// Estimates the memory used by a value, in bytes.
+fn estimate_memory(value: &Value) -> usize {
+    const OVERHEAD_BYTES: usize = 64;
+    OVERHEAD_BYTES
         + match value {
             Value::String(text) => text.len(),
-            Value::Array(list) => list.iter().map(memory).sum(),
-            Value::Object(map) => map.iter().map(|(key, value)| key.len() + memory(value)).sum(),
+            Value::Array(list) => list.iter().map(estimate_memory).sum(),
+            Value::Object(map) => {
+                map.iter().map(|(key, value)| key.len() + estimate_memory(value)).sum()
+            }
             _ => 0,
         }
 }

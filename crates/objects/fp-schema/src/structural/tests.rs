@@ -1,4 +1,4 @@
-//! Schema and object in, text out.
+//! Tests for pruning, defaulting and validation with structural schemas.
 
 use expect_test::{Expect, expect};
 use serde_json::json;
@@ -20,7 +20,7 @@ fn lines(errors: Vec<FieldError>) -> String {
     errors.iter().map(|e| format!("{e}\n")).collect()
 }
 
-/// Validates `spec` against the schema of `spec`.
+/// Validates `spec` against `schema` and checks the errors.
 fn check(schema: Value, spec: Value, want: Expect) {
     let root = compile(json!({"type": "object", "properties": {"spec": schema}}));
     want.assert_eq(&lines(root.validate(&object(json!({"spec": spec})), None, &mut Vec::new())));
@@ -46,15 +46,15 @@ fn lamp() -> Value {
 }
 
 #[test]
-fn a_bad_lamp() {
+fn prunes_defaults_and_validates() {
     let schema = compile(lamp());
     let mut bad = object(json!({
         "apiVersion": "home.example.dev/v1", "kind": "Lamp", "metadata": {"name": "bad", "shade": 1},
         "spec": {"watts": 400, "color": "green", "shade": "round"}, "extra": 1,
     }));
-    let unknown = schema.decode(&mut bad, true, false).expect("good metadata");
+    let unknown = schema.decode(&mut bad, true, false).expect("valid metadata");
     assert_eq!(unknown, ["metadata.shade", "extra", "spec.shade"]);
-    schema.default(&mut bad).expect("room for defaults");
+    schema.apply_defaults(&mut bad).expect("defaults fit within the limit");
     expect![[r#"{"apiVersion":"home.example.dev/v1","kind":"Lamp","metadata":{"name":"bad"},"spec":{"bulbs":1,"color":"green","lit":false,"watts":400}}"#]]
         .assert_eq(&Value::Object(bad.clone()).to_string());
     expect![[r#"
@@ -213,7 +213,7 @@ fn pruning() {
         "raw": {"metadata": {"name": "x", "junk": 1}, "data": 1},
         "closed": {"apiVersion": "v1", "kind": "X", "metadata": {"labels": {"a": null}}, "data": 1, "spec": {"x": 1}},
     }));
-    let unknown = schema.decode(&mut value, true, false).expect("good metadata");
+    let unknown = schema.decode(&mut value, true, false).expect("valid metadata");
     expect![[r#"
         closed.data
         closed.spec.x
@@ -243,13 +243,13 @@ fn nulls_and_defaults() {
     let mut value = object(json!({
         "a": null, "b": null, "c": null, "d": null, "l": [{}, {"g": 1}], "m": {"x": null}, "n": {"x": null},
     }));
-    schema.default(&mut value).expect("room for defaults");
+    schema.apply_defaults(&mut value).expect("defaults fit within the limit");
     expect![[r#"{"b":"x","c":null,"d":null,"e":"y","f":{"g":3},"l":[{"g":3},{"g":1}],"m":{"x":"z"},"n":{}}"#]]
         .assert_eq(&Value::Object(value).to_string());
 }
 
 #[test]
-fn metadata_of_a_wrong_type() {
+fn rejects_mistyped_metadata() {
     let schema = compile(json!({"type": "object"}));
     let check = |metadata: Value, want: &str| {
         let mut body = object(json!({"metadata": metadata}));
@@ -308,7 +308,7 @@ fn rules() {
         spec.name: Forbidden: is immutable
     "#]]
     .assert_eq(&lines(root.validate(&new, Some(&old), &mut Vec::new())));
-    // A schema error that makes rules meaningless keeps them from running.
+    // Rules are skipped if a schema error makes them meaningless.
     let new = object(json!({"spec": {"max": "x"}}));
     expect![[r#"
         spec.max: Invalid value: "string": spec.max in body must be of type integer: "string"
@@ -317,9 +317,9 @@ fn rules() {
     .assert_eq(&lines(root.validate(&new, None, &mut Vec::new())));
 }
 
-/// Of a rule that an update leaves broken where nothing changed is told apart.
+/// A rule violation in an unchanged value is a warning rather than an error.
 #[test]
-fn what_an_update_leaves_broken() {
+fn ratchets_rule_violations() {
     let root = compile(json!({
         "type": "object",
         "properties": {"spec": {
@@ -333,9 +333,9 @@ fn what_an_update_leaves_broken() {
     }));
     let check = |old: Value, new: Value, want: [usize; 2]| {
         let (old, new) = (object(old), object(new));
-        let mut kept = Vec::new();
-        let errors = root.validate(&new, Some(&old), &mut kept);
-        assert_eq!([errors.len(), kept.len()], want, "{}{}", lines(errors), lines(kept));
+        let mut warnings = Vec::new();
+        let errors = root.validate(&new, Some(&old), &mut warnings);
+        assert_eq!([errors.len(), warnings.len()], want, "{}{}", lines(errors), lines(warnings));
     };
     let spec = json!({"n": 2, "m": 1});
     check(json!({"spec": spec}), json!({"spec": spec, "note": "x"}), [0, 1]);
@@ -346,9 +346,9 @@ fn what_an_update_leaves_broken() {
     check(json!({"spec": list}), json!({"spec": {"n": 0, "m": 1, "l": [0, -1, 1]}}), [2, 0]);
 }
 
-/// Another server may have stored a rule that this one does not compile.
+/// Another server may have stored a rule that this server cannot compile.
 #[test]
-fn rules_that_do_not_compile() {
+fn reports_rule_compile_errors() {
     let root = compile(json!({
         "type": "object",
         "properties": {"spec": {"type": "object", "x-kubernetes-validations": [{"rule": "self.y"}]}},
@@ -361,9 +361,9 @@ fn rules_that_do_not_compile() {
     "#]].assert_eq(&lines(root.validate(&new, Some(&new), &mut Vec::new())));
 }
 
-/// Every kind of rule, with the words of Kubernetes (`celoracle validate` answers the same).
+/// Covers every kind of rule. `celoracle validate` produces the same messages.
 #[test]
-fn rules_in_kubernetes_words() {
+fn rule_messages_match_kubernetes() {
     let schema = json!({
         "type": "object",
         "x-kubernetes-validations": [
@@ -431,7 +431,7 @@ fn rules_in_kubernetes_words() {
     "#]].assert_eq(&lines(root.validate(&new, None, &mut Vec::new())));
 }
 
-/// A rule may be cheap by estimate and dear when it runs.
+/// A rule with a low estimated cost can still be expensive at run time.
 #[test]
 fn rules_have_a_budget() {
     let many = |n: usize| -> Vec<i64> { (0..n as i64).collect() };
@@ -455,7 +455,7 @@ fn rules_have_a_budget() {
 }
 
 #[test]
-fn what_does_not_compile() {
+fn rejects_invalid_schemas() {
     let check = |schema: Value, want: &str| {
         let error = Structural::compile(&schema).expect_err("a bad schema");
         assert_eq!(error.to_string(), want);
@@ -480,9 +480,9 @@ fn what_does_not_compile() {
     );
 }
 
-/// An update under a schema that has become stricter: what it still complains of.
+/// Checks which errors an update still reports after the schema has become stricter.
 #[test]
-fn what_stays_may_stay_wrong() {
+fn ratchets_unchanged_values() {
     let schema = compile(json!({"type": "object", "properties": {"spec": {
         "type": "object",
         "required": ["name"],
@@ -517,17 +517,17 @@ fn what_stays_may_stay_wrong() {
             json!({"name": "longer"}),
             "spec.name: Too long: may not be more than 3 bytes",
         ),
-        // What is missing is wrong with the whole, which has changed.
+        // A missing field is an error in the parent object, which has changed.
         (json!({"size": 10}), json!({"size": 11}), "spec.name: Required value"),
         (json!({"size": 10}), json!({"size": 10}), ""),
         (json!({"labels": {"x": "b"}}), json!({"labels": {"x": "b", "y": "a"}, "name": "n"}), ""),
-        // Members without a schema correspond to nothing.
+        // Members without a schema always count as changed.
         (
             json!({"any": {"z": 1}, "name": "n"}),
             json!({"any": {"z": 1}, "name": "n"}),
             "spec.any: Invalid value: 1: spec.any in body should have at least 2 properties",
         ),
-        // Items of atomic lists and sets do not correspond, the lists do.
+        // Atomic lists and sets are compared as a whole, not item by item.
         (json!({"name": "n", "atomic": [9]}), json!({"name": "n", "atomic": [9]}), ""),
         (
             json!({"name": "n", "atomic": [9]}),
@@ -539,7 +539,7 @@ fn what_stays_may_stay_wrong() {
             json!({"name": "n", "set": [1, 9]}),
             "spec.set[1]: Invalid value: 9: spec.set[1] in body should be less than or equal to 5",
         ),
-        // A list of type map is the same in any order.
+        // Reordering a list of type `map` is not a change.
         (
             json!({"name": "n", "ports": ports(&[(1, "a"), (2, "b")])}),
             json!({"name": "n", "ports": ports(&[(2, "b"), (1, "a")])}),
@@ -551,7 +551,7 @@ fn what_stays_may_stay_wrong() {
             "spec.ports[1].text: Invalid value: \"c\": spec.ports[1].text in body should match '^x'\n\
              spec.ports: Too many: 2: must have at most 1 item",
         ),
-        // Lists that were wrong before may be wrong in another way.
+        // If the old object had duplicates, new duplicates are allowed too.
         (json!({"name": "n", "set": [1, 1]}), json!({"name": "n", "set": [2, 2]}), ""),
         (
             json!({"name": "n", "set": [1]}),
@@ -559,10 +559,11 @@ fn what_stays_may_stay_wrong() {
             "spec.set[1]: Duplicate value: 2",
         ),
     ] {
-        let shown = format!("{old} to {new}");
-        assert_eq!(update(old, new), want, "{shown}");
+        let case = format!("{old} to {new}");
+        assert_eq!(update(old, new), want, "{case}");
     }
-    // The version is the request's, whichever the old object had.
+    // `apiVersion` is never ratcheted, because the old object is converted to the request's
+    // version.
     let typed = compile(json!({"type": "object", "properties": {
         "apiVersion": {"type": "string", "pattern": "v1$"},
     }}));
@@ -571,7 +572,7 @@ fn what_stays_may_stay_wrong() {
 }
 
 #[test]
-fn defaults_hold_what_is_kept() {
+fn defaults_are_pruned() {
     let embedded = json!({
         "type": "object", "x-kubernetes-embedded-resource": true,
         "properties": {
@@ -587,14 +588,14 @@ fn defaults_hold_what_is_kept() {
             "in": {"type": "object", "x-kubernetes-embedded-resource": true},
         }},
     }});
-    let schema = Structural::serving(Arc::new(schema));
+    let schema = Structural::for_serving(Arc::new(schema));
     let mut lamp = object(json!({"a": {}}));
-    schema.default(&mut lamp).expect("room for defaults");
+    schema.apply_defaults(&mut lamp).expect("defaults fit within the limit");
     expect![[r#"{"a":{"kind":"Foo","metadata":{"name":"x"}},"b":{"in":{"apiVersion":"v1","kind":"K","metadata":{"name":"x"}}}}"#]]
         .assert_eq(&Value::Object(lamp).to_string());
 }
 
-/// A small object may have many places for a large default.
+/// A large default can be applied many times, even in a small object.
 #[test]
 fn defaults_have_a_limit() {
     let schema = compile(json!({
@@ -604,8 +605,8 @@ fn defaults_have_a_limit() {
             "properties": {"a": {"type": "string", "default": "x".repeat(50_000)}},
         }}},
     }));
-    let of = |n: usize| object(json!({"list": vec![json!({}); n]}));
-    schema.default(&mut of(100)).expect("room for defaults");
-    let refused = schema.default(&mut of(10_000)).expect_err("500 MB");
-    assert_eq!(refused, "the defaults of its schema take more than 16 MiB");
+    let with_items = |n: usize| object(json!({"list": vec![json!({}); n]}));
+    schema.apply_defaults(&mut with_items(100)).expect("defaults fit within the limit");
+    let error = schema.apply_defaults(&mut with_items(10_000)).expect_err("500 MB");
+    assert_eq!(error, "schema defaults exceed the limit of 16 MiB");
 }

@@ -1,6 +1,6 @@
 //! The set of JSON types that a schema node allows.
 
-/// JSON types as a set. `x-kubernetes-int-or-string` is both of its types.
+/// A set of JSON types. `x-kubernetes-int-or-string` is the set of integer and string.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Types(u8);
 
@@ -36,7 +36,7 @@ impl Types {
         Self(self.0 | other.0)
     }
 
-    /// The names joined by a comma, as in Kubernetes' messages.
+    /// Returns the comma-separated type names, as used in Kubernetes' messages.
     pub fn names(self) -> String {
         let names = Self::NAMES.iter().filter(|(t, _)| self.has(*t)).map(|(_, n)| *n);
         names.collect::<Vec<_>>().join(",")

@@ -1,15 +1,14 @@
-//! The value validations of a schema, as kube-openapi's validator does them: the same errors in the
-//! same words and order (`kube-openapi/pkg/validation/validate`), where Go walks a map in the order
-//! of its keys.
+//! Validates values against a schema, with the same messages and error order as
+//! `kube-openapi/pkg/validation/validate`. Maps are visited in key order.
 //!
-//! Under `anyOf` and `oneOf` the errors of the alternative that matched most checks are shown, so
-//! checks are counted exactly as there.
+//! For `anyOf` and `oneOf`, the reported errors come from the alternative that passed the most
+//! checks, so we count checks exactly as kube-openapi does.
 //!
-//! On update what is wrong with a value that is as it was is passed over: a schema that has become
-//! stricter binds changes only (apiextensions `validation/ratcheting.go`).
+//! On update, errors in unchanged values are ignored, so a stricter schema only affects changed
+//! values (apiextensions `validation/ratcheting.go`).
 
-pub(crate) mod choices;
 pub(crate) mod correlate;
+pub(crate) mod enum_values;
 pub(crate) mod format;
 pub(crate) mod lists;
 mod number;
@@ -18,14 +17,14 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use fp_go::{Budget, quote};
-use fp_object::field::{Bad, ErrorType, FieldError, Path};
+use fp_object::field::{BadValue, ErrorType, FieldError, Path};
 use fp_object::{Object, Value};
 
-use self::choices::Choices;
-use self::correlate::{Before, Items};
+use self::correlate::{OldItems, OldValue};
+use self::enum_values::EnumValues;
 use super::node::{Additional, Checks, Node};
 use super::types::Types;
-pub use super::value::same;
+pub use super::value::values_equal;
 use super::value::{Number, ValueRef, is_json_integer};
 
 pub fn validate(
@@ -34,102 +33,114 @@ pub fn validate(
     root: &Node,
     budget: &Budget,
 ) -> Vec<FieldError> {
-    let mut found = Found::new(budget);
-    let before = old.map(|old| Before::root(old, root));
-    found.object_value(ValueRef::Object(object), root, &Path::Root, before);
-    found.finish(None)
+    let mut validator = Validator::new(budget);
+    let old_value = old.map(|old| OldValue::root(old, root));
+    validator.check_non_null(ValueRef::Object(object), root, &Path::Root, old_value);
+    validator.finish(None)
 }
 
-/// Validates a part of an object; the errors are located below `prefix`.
+/// Validates part of an object, prepending `prefix` to the error paths.
 pub fn validate_at(
     prefix: &str,
     value: &Value,
-    before: Option<Before<'_>>,
+    old_value: Option<OldValue<'_>>,
     node: &Node,
     budget: &Budget,
 ) -> Vec<FieldError> {
-    let mut found = Found::new(budget);
-    found.ratcheted(value, node, &Path::Root, before);
-    found.finish(Some(prefix))
+    let mut validator = Validator::new(budget);
+    validator.check_ratcheted(value, node, &Path::Root, old_value);
+    validator.finish(Some(prefix))
 }
 
-/// An error before its path is settled. `name` is the validator's path; composite errors have none.
-struct Raw {
+/// An error whose path has not been prefixed yet. `name` is the relative path, or `None` for
+/// composite errors.
+struct PendingError {
     kind: ErrorType,
     name: Option<String>,
-    bad: Bad,
+    bad_value: BadValue,
     /// The field error's detail.
     detail: Arc<str>,
-    /// What makes two errors the same: where and what.
+    /// The message used to deduplicate errors, split into a prefix and a shareable remainder.
     message: (String, Arc<str>),
 }
 
-impl Raw {
-    /// An error whose detail is its message.
-    fn told(kind: ErrorType, name: Option<String>, bad: Bad, message: String) -> Self {
+impl PendingError {
+    /// Creates an error that uses `message` as its detail.
+    fn from_message(
+        kind: ErrorType,
+        name: Option<String>,
+        bad_value: BadValue,
+        message: String,
+    ) -> Self {
         let message: Arc<str> = message.into();
-        Self { kind, name, bad, detail: message.clone(), message: whole(message) }
+        Self { kind, name, bad_value, detail: message.clone(), message: unprefixed(message) }
     }
 
-    fn located(self, prefix: Option<&str>) -> FieldError {
+    fn into_field_error(self, prefix: Option<&str>) -> FieldError {
         let field = match (prefix, self.name.filter(|n| !n.is_empty())) {
             (None, None) => "<nil>".to_owned(),
             (None, Some(name)) => name,
             (Some(prefix), None) => prefix.to_owned(),
             (Some(prefix), Some(name)) => format!("{prefix}.{name}"),
         };
-        FieldError { kind: self.kind, field, bad: self.bad, detail: self.detail.to_string() }
+        FieldError {
+            kind: self.kind,
+            field,
+            bad_value: self.bad_value,
+            detail: self.detail.to_string(),
+        }
     }
 }
 
-/// How many errors are reported, and how many bytes of them before the last one. An object can have
-/// an error for each value, and each error can name every value of a long enumeration.
+/// Limits on the number and total size of reported errors. The last error may overshoot the size
+/// limit. Without them, every value could produce an error that lists a whole large `enum`.
 const ERRORS_MAX: usize = 1000;
 const ERROR_BYTES_MAX: usize = 64 << 10;
-/// Checking a value, apart from its pattern and its `enum`.
-const STEPS_OF_VALUE: u64 = 10;
-/// Making an error.
-const STEPS_OF_ERROR: u64 = 50;
-/// So many bytes of a text are read or copied in one step.
+/// The cost of checking one value, excluding its `pattern` and `enum`.
+const STEPS_PER_VALUE: u64 = 10;
+/// The cost of creating an error.
+const STEPS_PER_ERROR: u64 = 50;
+/// The number of string bytes that can be read or copied per step.
 const BYTES_PER_STEP: usize = 32;
 
-/// Errors and the number of checks that were made.
-struct Found<'b> {
-    errors: Vec<Raw>,
+/// Validates values, collecting errors and counting checks.
+struct Validator<'b> {
+    errors: Vec<PendingError>,
     n_bytes: usize,
     matches: u32,
     errors_max: usize,
     budget: &'b Budget,
 }
 
-impl<'b> Found<'b> {
+impl<'b> Validator<'b> {
     fn new(budget: &'b Budget) -> Self {
         Self { errors: Vec::new(), n_bytes: 0, matches: 0, errors_max: ERRORS_MAX, budget }
     }
 
-    /// The errors. What was not checked because the budget is spent is one, too.
+    /// Returns the errors, adding one if the budget ran out before validation finished.
     fn finish(self, prefix: Option<&str>) -> Vec<FieldError> {
-        let mut errors: Vec<_> = self.errors.into_iter().map(|e| e.located(prefix)).collect();
-        if self.budget.is_spent() {
-            let why = "takes too much work to validate: use fewer values, or a simpler schema";
-            errors.push(FieldError::invalid(Path::Root, "", why));
+        let mut errors: Vec<_> =
+            self.errors.into_iter().map(|e| e.into_field_error(prefix)).collect();
+        if self.budget.is_exhausted() {
+            let detail = "takes too much work to validate: use fewer values, or a simpler schema";
+            errors.push(FieldError::invalid(Path::Root, "", detail));
         }
         errors
     }
 
-    /// Whether to stop.
-    fn is_full(&self) -> bool {
+    /// Returns whether an error limit has been reached or the budget is exhausted.
+    fn should_stop(&self) -> bool {
         self.errors.len() >= self.errors_max
             || self.n_bytes >= ERROR_BYTES_MAX
-            || self.budget.is_spent()
+            || self.budget.is_exhausted()
     }
 
-    fn add(&mut self, raw: Raw) {
-        // It is compared with all others.
-        let _ = self.budget.take(STEPS_OF_ERROR + 2 * self.errors.len() as u64);
-        if !self.is_full() && !self.errors.iter().any(|e| e.message == raw.message) {
-            self.n_bytes += raw.message.0.len() + raw.message.1.len();
-            self.errors.push(raw);
+    fn add(&mut self, error: PendingError) {
+        // Deduplication compares the new error with all previous ones.
+        let _ = self.budget.charge(STEPS_PER_ERROR + 2 * self.errors.len() as u64);
+        if !self.should_stop() && !self.errors.iter().any(|e| e.message == error.message) {
+            self.n_bytes += error.message.0.len() + error.message.1.len();
+            self.errors.push(error);
         }
     }
 
@@ -138,44 +149,49 @@ impl<'b> Found<'b> {
         other.errors.into_iter().for_each(|e| self.add(e));
     }
 
-    /// An error whose detail is its message: `spec.x in body should ...`.
-    fn fail(&mut self, kind: ErrorType, path: &Path<'_>, bad: Bad, text: &str) {
-        let name = shown(path);
+    /// Adds an error of the form `spec.x in body <text>`.
+    fn fail(&mut self, kind: ErrorType, path: &Path<'_>, bad_value: BadValue, text: &str) {
+        let name = format_path(path);
         let message = format!("{name} in body {text}");
-        self.add(Raw::told(kind, Some(name), bad, message));
+        self.add(PendingError::from_message(kind, Some(name), bad_value, message));
     }
 
-    /// An error without a place of its own: the path is in its text.
-    fn plain(&mut self, message: String) {
-        self.add(Raw::told(ErrorType::Invalid, None, Bad::Value("".into()), message));
+    /// Adds an error that has no field path because its message already includes one.
+    fn fail_without_path(&mut self, message: String) {
+        self.add(PendingError::from_message(
+            ErrorType::Invalid,
+            None,
+            BadValue::Value("".into()),
+            message,
+        ));
     }
 
-    /// Validates a value, whose errors count only if it is not what it was.
-    fn ratcheted(
+    /// Validates a value, discarding the errors if it is unchanged.
+    fn check_ratcheted(
         &mut self,
         value: &Value,
         node: &Node,
         path: &Path<'_>,
-        before: Option<Before<'_>>,
+        old_value: Option<OldValue<'_>>,
     ) {
-        if self.is_full() {
+        if self.should_stop() {
             return;
         }
-        let Some(old) = before else { return self.value(value, node, path, None) };
-        let mut found = Found::new(self.budget);
-        found.value(value, node, path, before);
-        if !found.errors.is_empty() && old.equals(value) {
-            found.errors.clear();
+        let Some(old) = old_value else { return self.check_value(value, node, path, None) };
+        let mut validator = Validator::new(self.budget);
+        validator.check_value(value, node, path, old_value);
+        if !validator.errors.is_empty() && old.equals(value) {
+            validator.errors.clear();
         }
-        self.merge(found);
+        self.merge(validator);
     }
 
-    pub(super) fn value(
+    pub(super) fn check_value(
         &mut self,
         value: &Value,
         node: &Node,
         path: &Path<'_>,
-        before: Option<Before<'_>>,
+        old_value: Option<OldValue<'_>>,
     ) {
         if value.is_null() {
             if !node.types.is_empty() && !node.nullable {
@@ -184,48 +200,48 @@ impl<'b> Found<'b> {
                 self.matches += 1;
             }
             if let Some(checks) = &node.checks {
-                self.choices(ValueRef::Value(value), &checks.choices, path);
+                self.check_enum(ValueRef::Value(value), &checks.enum_values, path);
             }
             return;
         }
-        self.object_value(ValueRef::Value(value), node, path, before);
+        self.check_non_null(ValueRef::Value(value), node, path, old_value);
     }
 
-    fn object_value(
+    fn check_non_null(
         &mut self,
         value: ValueRef<'_>,
         node: &Node,
         path: &Path<'_>,
-        before: Option<Before<'_>>,
+        old_value: Option<OldValue<'_>>,
     ) {
-        if self.budget.take(STEPS_OF_VALUE).is_err() {
+        if self.budget.charge(STEPS_PER_VALUE).is_err() {
             return;
         }
         if !node.types.is_empty() || node.format.is_some() {
-            self.types(value, node, path);
+            self.check_type(value, node, path);
             self.matches += 1;
         }
         let checks = node.checks.as_deref();
         if let Some(checks) = checks {
-            self.junctors(value, checks, path, before);
+            self.check_junctors(value, checks, path, old_value);
         }
-        // One for the junctors' own result, one for having run them.
+        // kube-openapi counts one match for the junctors' result and one for running them.
         self.matches += 2;
         match value {
             ValueRef::Value(Value::String(text)) => {
                 if let Some(checks) = checks {
-                    self.string(text, checks, path);
+                    self.check_string(text, checks, path);
                 }
                 self.matches += 1;
                 if let Some(format) = &node.format {
-                    let _ = self.budget.take(text.len() as u64);
-                    if !format.holds(text) {
-                        let why = format!("must be of type {}: {}", format.name, quote(text));
+                    let _ = self.budget.charge(text.len() as u64);
+                    if !format.is_valid(text) {
+                        let detail = format!("must be of type {}: {}", format.name, quote(text));
                         self.fail(
                             ErrorType::TypeInvalid,
                             path,
-                            Bad::Value(text.as_str().into()),
-                            &why,
+                            BadValue::Value(text.as_str().into()),
+                            &detail,
                         );
                     }
                     self.matches += 1;
@@ -233,34 +249,34 @@ impl<'b> Found<'b> {
             }
             ValueRef::Value(number @ Value::Number(_)) => {
                 let number = Number::of(number).expect("a JSON number is an integer or a float");
-                self.number(number, node, path);
+                self.check_number(number, node, path);
                 self.matches += 2;
             }
             ValueRef::Value(Value::Array(list)) => {
-                self.array(list, node, path, before);
+                self.check_array(list, node, path, old_value);
                 self.matches += 2;
             }
             _ => {}
         }
         if let Some(checks) = checks {
-            self.choices(value, &checks.choices, path);
+            self.check_enum(value, &checks.enum_values, path);
         }
         self.matches += 1;
-        if let Some(object) = value.object() {
-            self.object(object, node, path, before);
+        if let Some(object) = value.as_object() {
+            self.check_object(object, node, path, old_value);
             self.matches += 1;
         }
         self.matches += 1;
     }
 
-    /// The bad value of a type error is the type that was found.
-    fn type_error(&mut self, path: &Path<'_>, wanted: &str, found: &str) {
-        let text = format!("must be of type {wanted}: {}", quote(found));
-        self.fail(ErrorType::TypeInvalid, path, Bad::Value(found.into()), &text);
+    /// Adds a type error, with the actual type as the bad value.
+    fn type_error(&mut self, path: &Path<'_>, expected: &str, actual: &str) {
+        let text = format!("must be of type {expected}: {}", quote(actual));
+        self.fail(ErrorType::TypeInvalid, path, BadValue::Value(actual.into()), &text);
     }
 
-    fn types(&mut self, value: ValueRef<'_>, node: &Node, path: &Path<'_>) {
-        let (found, found_format, is_text_or_list) = match value {
+    fn check_type(&mut self, value: ValueRef<'_>, node: &Node, path: &Path<'_>) {
+        let (actual, actual_format, is_text_or_list) = match value {
             ValueRef::Object(_) | ValueRef::Value(Value::Object(_)) => (Types::OBJECT, "", false),
             ValueRef::Value(Value::Array(_)) => (Types::ARRAY, "", true),
             ValueRef::Value(Value::String(_)) => (Types::STRING, "", true),
@@ -271,17 +287,17 @@ impl<'b> Found<'b> {
             },
         };
         let float = match value {
-            ValueRef::Value(v) if found == Types::NUMBER => v.as_f64(),
+            ValueRef::Value(v) if actual == Types::NUMBER => v.as_f64(),
             _ => None,
         };
-        let whole = node.types.has(Types::INTEGER) && float.is_some_and(is_json_integer);
-        let int_for_float = found == Types::INTEGER && node.types.has(Types::NUMBER);
-        let fits = node.types.has(found) || whole || int_for_float;
+        let is_whole_float = node.types.has(Types::INTEGER) && float.is_some_and(is_json_integer);
+        let int_for_float = actual == Types::INTEGER && node.types.has(Types::NUMBER);
+        let fits = node.types.has(actual) || is_whole_float || int_for_float;
         if let Some(format) = &node.format {
-            if !is_text_or_list && !fits && found_format != &*format.name {
-                return self.type_error(path, &format.name, found_format);
+            if !is_text_or_list && !fits && actual_format != &*format.name {
+                return self.type_error(path, &format.name, actual_format);
             }
-            // A list passes where a formatted string is asked for, as in Kubernetes.
+            // Like Kubernetes, accept a list where a formatted string is expected.
             if is_text_or_list && !node.types.has(Types::NUMBER) && !node.types.has(Types::INTEGER)
             {
                 self.matches += 1;
@@ -291,110 +307,129 @@ impl<'b> Found<'b> {
         if fits {
             self.matches += 1;
         } else {
-            self.type_error(path, &node.types.names(), &found.names());
+            self.type_error(path, &node.types.names(), &actual.names());
         }
     }
 
-    fn junctors(
+    fn check_junctors(
         &mut self,
         value: ValueRef<'_>,
         checks: &Checks,
         path: &Path<'_>,
-        before: Option<Before<'_>>,
+        old_value: Option<OldValue<'_>>,
     ) {
         let budget = self.budget;
         let run_up_to = |errors_max, node: &Node| {
-            let mut found = Found { errors_max, ..Found::new(budget) };
+            let mut validator = Validator { errors_max, ..Validator::new(budget) };
             match value {
-                ValueRef::Value(value) => found.value(value, node, path, before),
-                object @ ValueRef::Object(_) => found.object_value(object, node, path, before),
+                ValueRef::Value(value) => validator.check_value(value, node, path, old_value),
+                object @ ValueRef::Object(_) => {
+                    validator.check_non_null(object, node, path, old_value)
+                }
             }
-            found
+            validator
         };
         let run = |node: &Node| run_up_to(ERRORS_MAX, node);
-        let named = || quote(&shown(path));
+        let quoted_path = || quote(&format_path(path));
         if !checks.any_of.is_empty() {
-            let (good, best) = alternatives(&checks.any_of, &run, true);
-            if good == 0 {
-                self.plain(format!("{} must validate at least one schema (anyOf)", named()));
+            let (n_valid, best) = check_alternatives(&checks.any_of, &run, true);
+            if n_valid == 0 {
+                self.fail_without_path(format!(
+                    "{} must validate at least one schema (anyOf)",
+                    quoted_path()
+                ));
             }
-            best.into_iter().for_each(|found| self.merge(found));
+            best.into_iter().for_each(|result| self.merge(result));
         }
         if !checks.one_of.is_empty() {
-            let (good, best) = alternatives(&checks.one_of, &run, false);
-            if good != 1 {
-                let why = match good {
+            let (n_valid, best) = check_alternatives(&checks.one_of, &run, false);
+            if n_valid != 1 {
+                let detail = match n_valid {
                     0 => Cow::Borrowed("Found none valid"),
                     n => format!("Found {n} valid alternatives").into(),
                 };
-                self.plain(format!(
-                    "{} must validate one and only one schema (oneOf). {why}",
-                    named()
+                self.fail_without_path(format!(
+                    "{} must validate one and only one schema (oneOf). {detail}",
+                    quoted_path()
                 ));
             }
-            if good < 2 {
-                best.into_iter().for_each(|found| self.merge(found));
+            if n_valid < 2 {
+                best.into_iter().for_each(|result| self.merge(result));
             }
         }
         if !checks.all_of.is_empty() {
-            let mut good = 0;
+            let mut n_valid = 0;
             for node in &checks.all_of {
-                let found = run(node);
-                good += usize::from(found.errors.is_empty());
-                self.merge(found);
+                let result = run(node);
+                n_valid += usize::from(result.errors.is_empty());
+                self.merge(result);
             }
-            if good != checks.all_of.len() {
-                let why = if good == 0 { ". None validated" } else { "" };
-                self.plain(format!("{} must validate all the schemas (allOf){why}", named()));
+            if n_valid != checks.all_of.len() {
+                let detail = if n_valid == 0 { ". None validated" } else { "" };
+                self.fail_without_path(format!(
+                    "{} must validate all the schemas (allOf){detail}",
+                    quoted_path()
+                ));
             }
         }
         if checks.not.as_deref().is_some_and(|node| run_up_to(1, node).errors.is_empty()) {
-            self.plain(format!("{} must not validate the schema (not)", named()));
+            self.fail_without_path(format!("{} must not validate the schema (not)", quoted_path()));
         }
     }
 
-    /// The first failure ends it: length, then pattern.
-    fn string(&mut self, text: &str, checks: &Checks, path: &Path<'_>) {
-        if self.budget.take((text.len() / BYTES_PER_STEP) as u64).is_err() {
+    /// Checks the length and then the pattern, stopping at the first failure.
+    fn check_string(&mut self, text: &str, checks: &Checks, path: &Path<'_>) {
+        if self.budget.charge((text.len() / BYTES_PER_STEP) as u64).is_err() {
             return;
         }
-        let bad = || Bad::Value(text.into());
+        let bad_value = || BadValue::Value(text.into());
         let length = if checks.max_length.is_some() || checks.min_length.is_some() {
             text.chars().count() as i64
         } else {
             0
         };
         if let Some(max) = checks.max_length.filter(|max| length > *max) {
-            let name = shown(path);
+            let name = format_path(path);
             let message = format!("{name} in body should be at most {max} chars long");
             let detail = FieldError::too_long("", usize::try_from(max).unwrap_or(0)).detail;
-            self.add(Raw {
+            self.add(PendingError {
                 kind: ErrorType::TooLong,
                 name: Some(name),
-                bad: Bad::Omit,
+                bad_value: BadValue::Omit,
                 detail: detail.into(),
-                message: whole(message.into()),
+                message: unprefixed(message.into()),
             });
         } else if let Some(min) = checks.min_length.filter(|min| length < *min) {
             self.fail(
                 ErrorType::Invalid,
                 path,
-                bad(),
+                bad_value(),
                 &format!("should be at least {min} chars long"),
             );
         } else if let Some(pattern) = &checks.pattern
             && let Ok(false) = pattern.regex.is_match(text, self.budget)
         {
-            self.fail(ErrorType::Invalid, path, bad(), &format!("should match '{}'", pattern.text));
+            self.fail(
+                ErrorType::Invalid,
+                path,
+                bad_value(),
+                &format!("should match '{}'", pattern.text),
+            );
         }
     }
 
-    fn array(&mut self, list: &[Value], node: &Node, path: &Path<'_>, before: Option<Before<'_>>) {
+    fn check_array(
+        &mut self,
+        list: &[Value],
+        node: &Node,
+        path: &Path<'_>,
+        old_value: Option<OldValue<'_>>,
+    ) {
         if let Some(items) = &node.items {
-            let old = before.and_then(Before::items);
+            let old = old_value.and_then(OldValue::items);
             for (i, item) in list.iter().enumerate() {
-                let before = old.as_ref().and_then(|old: &Items<'_>| old.before(item));
-                self.ratcheted(item, items, &path.index(i), before);
+                let old_value = old.as_ref().and_then(|old: &OldItems<'_>| old.find(item));
+                self.check_ratcheted(item, items, &path.index(i), old_value);
             }
         }
         let Some(checks) = &node.checks else { return };
@@ -403,7 +438,7 @@ impl<'b> Found<'b> {
             self.fail(
                 ErrorType::Invalid,
                 path,
-                Bad::Value(size.into()),
+                BadValue::Value(size.into()),
                 &format!("should have at least {min} items"),
             );
         }
@@ -412,28 +447,28 @@ impl<'b> Found<'b> {
         }
     }
 
-    fn too_many(&mut self, path: &Path<'_>, actual: usize, max: i64, what: &str) {
-        let name = shown(path);
-        let message = format!("{name} in body should have at most {max} {what}");
-        let FieldError { kind, bad, detail, .. } =
+    fn too_many(&mut self, path: &Path<'_>, actual: usize, max: i64, noun: &str) {
+        let name = format_path(path);
+        let message = format!("{name} in body should have at most {max} {noun}");
+        let FieldError { kind, bad_value: bad, detail, .. } =
             FieldError::too_many("", actual, usize::try_from(max).unwrap_or(0));
-        let (detail, message) = (detail.into(), whole(message.into()));
-        self.add(Raw { kind, name: Some(name), bad, detail, message });
+        let (detail, message) = (detail.into(), unprefixed(message.into()));
+        self.add(PendingError { kind, name: Some(name), bad_value: bad, detail, message });
     }
 
-    pub(super) fn object(
+    pub(super) fn check_object(
         &mut self,
         object: &Object,
         node: &Node,
         path: &Path<'_>,
-        before: Option<Before<'_>>,
+        old_value: Option<OldValue<'_>>,
     ) {
-        let member = |name: &str| before.and_then(|before| before.member(name));
+        let member = |name: &str| old_value.and_then(|old_value| old_value.member(name));
         let checks = node.checks.as_deref();
         let size = object.len() as i64;
         if let Some(min) = checks.and_then(|c| c.min_properties).filter(|min| size < *min) {
             let text = format!("should have at least {min} properties");
-            self.fail(ErrorType::Invalid, path, Bad::Value(size.into()), &text);
+            self.fail(ErrorType::Invalid, path, BadValue::Value(size.into()), &text);
         }
         if let Some(max) = checks.and_then(|c| c.max_properties).filter(|max| size > *max) {
             self.too_many(path, object.len(), max, "properties");
@@ -441,97 +476,101 @@ impl<'b> Found<'b> {
         match &node.additional {
             Additional::Forbidden => {
                 for key in object.keys().filter(|k| node.property(k).is_none()) {
-                    let name = shown(path);
+                    let name = format_path(path);
                     let message = format!("{name}.{key} in body is a forbidden property");
-                    let bad = Bad::Value(key.as_str().into());
-                    self.add(Raw::told(ErrorType::Invalid, Some(name), bad, message));
+                    let bad_value = BadValue::Value(key.as_str().into());
+                    self.add(PendingError::from_message(
+                        ErrorType::Invalid,
+                        Some(name),
+                        bad_value,
+                        message,
+                    ));
                 }
             }
             Additional::Schema(child) => {
                 for (key, value) in object {
                     if node.property(key).is_none() {
-                        self.ratcheted(value, child, &path.child(key), member(key));
+                        self.check_ratcheted(value, child, &path.child(key), member(key));
                     }
                 }
             }
             Additional::None | Additional::Any => {}
         }
-        // Walk the shorter side: objects are usually smaller than their schemas.
+        // Iterate over the object, which is usually smaller than its schema.
         for (key, value) in object {
             if let Some(child) = node.property(key) {
-                self.ratcheted(value, child, &path.child(key), member(key));
+                self.check_ratcheted(value, child, &path.child(key), member(key));
             }
         }
         let Some(checks) = checks else { return };
-        let _ = self.budget.take(checks.required.len() as u64);
+        let _ = self.budget.charge(checks.required.len() as u64);
         for key in checks.required.iter().filter(|k| !object.contains_key(&***k)) {
-            if self.is_full() {
+            if self.should_stop() {
                 break;
             }
-            let name = shown(&path.child(key));
+            let name = format_path(&path.child(key));
             let message = format!("{name} in body is required");
-            self.add(Raw {
+            self.add(PendingError {
                 kind: ErrorType::Required,
                 name: Some(name),
-                bad: Bad::Omit,
+                bad_value: BadValue::Omit,
                 detail: Arc::default(),
-                message: whole(message.into()),
+                message: unprefixed(message.into()),
             });
         }
     }
 
-    /// `enum`
-    fn choices(&mut self, value: ValueRef<'_>, choices: &Choices, path: &Path<'_>) {
-        if choices.list.is_empty() {
+    fn check_enum(&mut self, value: ValueRef<'_>, enum_values: &EnumValues, path: &Path<'_>) {
+        if enum_values.list.is_empty() {
             return;
         }
-        if choices.has(value, self.budget) != Ok(false) {
+        if enum_values.contains(value, self.budget) != Ok(false) {
             return;
         }
-        let name = shown(path);
-        let shown = choices.shown();
-        self.add(Raw {
+        let name = format_path(path);
+        let messages = enum_values.messages();
+        self.add(PendingError {
             kind: ErrorType::NotSupported,
-            bad: Bad::Value(value.to_value()),
-            detail: shown.detail.clone(),
-            message: (format!("{name} in body "), shown.message.clone()),
+            bad_value: BadValue::Value(value.to_value()),
+            detail: messages.detail.clone(),
+            message: (format!("{name} in body "), messages.message.clone()),
             name: Some(name),
         });
     }
 }
 
-/// A message of one part.
-fn whole(message: Arc<str>) -> (String, Arc<str>) {
+/// Returns a deduplication key with an empty prefix.
+fn unprefixed(message: Arc<str>) -> (String, Arc<str>) {
     (String::new(), message)
 }
 
-/// How many alternatives hold, and what is to be shown: the first that holds, or else the one with
-/// the most checks. `any` stops at the first that holds.
-fn alternatives<'b>(
+/// Returns the number of valid alternatives and the result to report, which is the first valid one
+/// or else the one that passed the most checks.
+fn check_alternatives<'b>(
     nodes: &[Node],
-    run: &dyn Fn(&Node) -> Found<'b>,
-    any: bool,
-) -> (usize, Option<Found<'b>>) {
-    let mut good = 0;
-    let mut shown: Option<Found<'b>> = None;
+    run: &dyn Fn(&Node) -> Validator<'b>,
+    stop_at_first: bool,
+) -> (usize, Option<Validator<'b>>) {
+    let mut n_valid = 0;
+    let mut best: Option<Validator<'b>> = None;
     for node in nodes {
-        let found = run(node);
-        if found.errors.is_empty() {
-            good += 1;
-            if good == 1 {
-                shown = Some(found);
+        let result = run(node);
+        if result.errors.is_empty() {
+            n_valid += 1;
+            if n_valid == 1 {
+                best = Some(result);
             }
-            if any {
+            if stop_at_first {
                 break;
             }
-        } else if good == 0 && shown.as_ref().is_none_or(|s| found.matches > s.matches) {
-            shown = Some(found);
+        } else if n_valid == 0 && best.as_ref().is_none_or(|s| result.matches > s.matches) {
+            best = Some(result);
         }
     }
-    (good, shown)
+    (n_valid, best)
 }
 
-/// The validator's path: empty at the root.
-fn shown(path: &Path<'_>) -> String {
+/// Formats a path like kube-openapi, where the root is an empty string.
+fn format_path(path: &Path<'_>) -> String {
     if matches!(path, Path::Root) { String::new() } else { path.to_string() }
 }

@@ -2,7 +2,7 @@
 
 use fp_object::{Object, Value};
 
-/// A JSON value that may be a bare object.
+/// A reference to either a JSON value or a root object.
 #[derive(Clone, Copy)]
 pub enum ValueRef<'a> {
     Value(&'a Value),
@@ -10,7 +10,7 @@ pub enum ValueRef<'a> {
 }
 
 impl<'a> ValueRef<'a> {
-    pub(super) fn object(self) -> Option<&'a Object> {
+    pub(super) fn as_object(self) -> Option<&'a Object> {
         match self {
             Self::Value(value) => value.as_object(),
             Self::Object(object) => Some(object),
@@ -25,7 +25,7 @@ impl<'a> ValueRef<'a> {
     }
 }
 
-/// A number as Kubernetes' decoder makes it: an int64, or else a float.
+/// A number as Kubernetes decodes it: an `int64` if possible and a float otherwise.
 #[derive(Clone, Copy)]
 pub enum Number {
     Int(i64),
@@ -48,8 +48,8 @@ impl Number {
     }
 }
 
-/// Equal, numbers by value.
-pub fn same(a: &Value, b: &Value) -> bool {
+/// Returns whether two values are equal, comparing integers and floats numerically.
+pub fn values_equal(a: &Value, b: &Value) -> bool {
     match (Number::of(a), Number::of(b)) {
         (Some(Number::Int(a)), Some(Number::Int(b))) => a == b,
         (Some(a), Some(b)) => a.as_f64() == b.as_f64(),
@@ -57,7 +57,8 @@ pub fn same(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// go-openapi's `IsFloat64AJSONInteger`: whole within JavaScript's safe range.
+/// Returns whether `f` is an integer within JavaScript's safe range (go-openapi's
+/// `IsFloat64AJSONInteger`).
 pub fn is_json_integer(f: f64) -> bool {
     const MAX: f64 = ((1_i64 << 53) - 1) as f64;
     const EPSILON: f64 = 1e-9;

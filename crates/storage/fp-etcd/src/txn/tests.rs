@@ -1,9 +1,9 @@
-//! Transactions on the in-memory store: what they promise among rivals.
+//! Tests the validation and isolation of transactions on the in-memory store.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fp_store::{Life, MemoryStore};
+use fp_store::{Lifetime, MemoryStore};
 
 use super::*;
 use crate::proto::RangeRequest;
@@ -25,27 +25,26 @@ fn list() -> RequestOp {
     RequestOp { request: Some(Request::Range(range)) }
 }
 
-async fn commit(store: &dyn Store, success: Vec<RequestOp>) -> Done {
+async fn commit(store: &dyn Store, success: Vec<RequestOp>) -> TxnOutcome {
     let request = TxnRequest { success, ..Default::default() };
-    run(store, &request).await.expect("it commits")
+    run(store, &request).await.expect("commit the transaction")
 }
 
-/// The keys of an answer, with their revisions.
-fn keys(answer: &Answer) -> Vec<(String, i64, i64)> {
-    let kvs = match answer {
-        Answer::Range(range) => &range.kvs,
-        Answer::DeleteRange(delete) => &delete.prev_kvs,
-        Answer::Put(_) => return Vec::new(),
+/// Returns the keys in a response with their create and mod revisions.
+fn keys(response: &OpResponse) -> Vec<(String, i64, i64)> {
+    let kvs = match response {
+        OpResponse::Range(range) => &range.kvs,
+        OpResponse::DeleteRange(delete) => &delete.prev_kvs,
+        OpResponse::Put(_) => return Vec::new(),
     };
-    let shown = |kv: &crate::proto::KeyValue| {
+    let summarize = |kv: &crate::proto::KeyValue| {
         let key = String::from_utf8(kv.key.to_vec()).expect("text");
         (key, kv.create_revision, kv.mod_revision)
     };
-    kvs.iter().map(shown).collect()
+    kvs.iter().map(summarize).collect()
 }
 
-/// Whoever takes everything takes everything: a key that comes while it looks is not missed and
-/// not taken twice.
+/// A range delete neither misses a concurrently created key nor reports it twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn ranges_have_no_phantoms() {
     const WRITERS: usize = 4;
@@ -61,23 +60,23 @@ async fn ranges_have_no_phantoms() {
         })
     });
     let writers: Vec<_> = writers.collect();
-    let (mut taken, mut emptied) = (BTreeSet::new(), 0);
-    while taken.len() < WRITERS * EACH {
-        // The list says what the delete will find: both are of one moment.
-        let done = commit(&*store, vec![list(), delete_all(true), list()]).await;
-        assert_eq!(keys(&done.answers[0]), keys(&done.answers[1]));
-        assert_eq!(keys(&done.answers[2]), []);
-        for (key, created, _) in keys(&done.answers[1]) {
-            assert!(created > emptied, "{key} was there when all was taken");
-            assert!(taken.insert(key.clone()), "{key} was taken twice");
+    let (mut deleted, mut emptied_at) = (BTreeSet::new(), 0);
+    while deleted.len() < WRITERS * EACH {
+        // The list and the delete see the same snapshot.
+        let outcome = commit(&*store, vec![list(), delete_all(true), list()]).await;
+        assert_eq!(keys(&outcome.responses[0]), keys(&outcome.responses[1]));
+        assert_eq!(keys(&outcome.responses[2]), []);
+        for (key, created, _) in keys(&outcome.responses[1]) {
+            assert!(created > emptied_at, "{key} survived an earlier range delete");
+            assert!(deleted.insert(key.clone()), "{key} was deleted twice");
         }
-        if !keys(&done.answers[1]).is_empty() {
-            emptied = done.revision.0;
+        if !keys(&outcome.responses[1]).is_empty() {
+            emptied_at = outcome.revision.0;
         }
         tokio::task::yield_now().await;
     }
     for writer in writers {
-        writer.await.expect("a writer ends");
+        writer.await.expect("join the writer");
     }
 }
 
@@ -85,16 +84,16 @@ async fn ranges_have_no_phantoms() {
 async fn a_transaction_sees_its_own_writes() {
     let store: Arc<dyn Store> = MemoryStore::new();
     commit(&*store, vec![put("/q/old", "1")]).await;
-    let done = commit(&*store, vec![put("/q/new", "1"), put("/q/old", "2"), list()]).await;
-    let seen = [("/q/new".to_owned(), 2, 2), ("/q/old".to_owned(), 1, 3)];
-    assert_eq!(keys(&done.answers[2]), seen);
-    assert_eq!(done.revision, Revision(3));
-    // And they are what is there.
-    assert_eq!(keys(&commit(&*store, vec![list()]).await.answers[0]), seen);
+    let outcome = commit(&*store, vec![put("/q/new", "1"), put("/q/old", "2"), list()]).await;
+    let expected = [("/q/new".to_owned(), 2, 2), ("/q/old".to_owned(), 1, 3)];
+    assert_eq!(keys(&outcome.responses[2]), expected);
+    assert_eq!(outcome.revision, Revision(3));
+    // A later read returns the same revisions.
+    assert_eq!(keys(&commit(&*store, vec![list()]).await.responses[0]), expected);
 }
 
 #[tokio::test]
-async fn refused_before_anything_is_written() {
+async fn rejects_invalid_transactions_before_writing() {
     let store: Arc<dyn Store> = MemoryStore::new();
     let nested = RequestOp { request: Some(Request::Txn(crate::proto::Empty {})) };
     let cases = [
@@ -110,7 +109,7 @@ async fn refused_before_anything_is_written() {
         (vec![put("/a", "1"), put("", "2")], "etcdserver: key is not provided"),
         (
             vec![put("/a", "1"), RequestOp { request: None }],
-            "etcdserver: an operation of a transaction is empty",
+            "etcdserver: the transaction contains an empty operation",
         ),
         (
             (0..=OPS_MAX).map(|i| put(&format!("/{i}"), "1")).collect(),
@@ -127,7 +126,7 @@ async fn refused_before_anything_is_written() {
                 ..Default::default()
             },
         ] {
-            let status = run(&*store, &request).await.err().expect("it is refused");
+            let status = run(&*store, &request).await.err().expect("the request is rejected");
             assert_eq!(status.message, message);
         }
     }
@@ -135,35 +134,34 @@ async fn refused_before_anything_is_written() {
 }
 
 #[test]
-fn versions_are_compared_where_they_are_known() {
+fn supports_only_exact_version_compares() {
     let row = |created, revision| Row {
         key: "/a".into(),
         value: Bytes::new(),
         revision: Revision(revision),
         created: Revision(created),
-        life: Life::Forever,
+        lifetime: Lifetime::Forever,
     };
     let mut out = String::new();
     for result in
         [CompareResult::Equal, CompareResult::Greater, CompareResult::Less, CompareResult::NotEqual]
     {
-        for asked in [0, 1, 2, 3] {
+        for requested in [0, 1, 2, 3] {
             let compare = Compare {
                 result: result as i32,
                 key: Bytes::from("/a"),
-                against: Some(Against::Version(asked)),
+                operand: Some(CompareOperand::Version(requested)),
                 ..Default::default()
             };
             let holds = |row: Option<Row>| row_holds(row.as_ref(), &compare);
             let known = check_exact(&compare).map(|()| {
                 let all = [holds(None), holds(Some(row(1, 1))), holds(Some(row(1, 9)))];
-                all.map(|holds| holds.expect("it is known"))
+                all.map(|holds| holds.expect("the compare target is valid"))
             });
             match known {
-                Ok(holds) => {
-                    out.push_str(&format!("{result:?} {asked}: absent, once, more: {holds:?}\n"))
-                }
-                Err(_) => out.push_str(&format!("{result:?} {asked}: not served\n")),
+                Ok(holds) => out
+                    .push_str(&format!("{result:?} {requested}: absent, once, more: {holds:?}\n")),
+                Err(_) => out.push_str(&format!("{result:?} {requested}: not served\n")),
             }
         }
     }
@@ -188,9 +186,9 @@ fn versions_are_compared_where_they_are_known() {
     .assert_eq(&out);
 }
 
-/// A read of what no store can hold is refused where every other read is.
+/// The revision of a read is validated even if its range cannot match any key.
 #[tokio::test]
-async fn a_read_of_nothing_is_of_a_revision() {
+async fn empty_range_read_validates_revision() {
     let store = MemoryStore::new();
     for value in ["1", "2", "3"] {
         commit(&*store, vec![put("/q/a", value)]).await;
@@ -203,7 +201,7 @@ async fn a_read_of_nothing_is_of_a_revision() {
             let (key, range_end) = (key.clone(), range_end.clone());
             let request =
                 RangeRequest { key, range_end, revision: at, count_only, ..Default::default() };
-            match range::range(&mut View::new(&*store, head), &request).await {
+            match range::range(&mut TxnView::new(&*store, head), &request).await {
                 Ok(_) => "served",
                 Err(Error::Compacted { .. }) => "compacted",
                 Err(Error::Future { .. }) => "future",

@@ -1,4 +1,4 @@
-//! Values both ways.
+//! Tests for encoding and decoding values.
 
 use expect_test::{Expect, expect};
 use fp_base::{ClusterName, Revision};
@@ -7,7 +7,7 @@ use fp_schema::ResourceInfo;
 
 use crate::testing::custom;
 
-use crate::{Layout, PREFIX, Spot};
+use crate::{Layout, ObjectLocation, PREFIX};
 
 fn builtin(group: &str, resource: &str) -> &'static ResourceInfo {
     fp_builtin::resource(group, resource).expect("a built-in resource")
@@ -24,11 +24,11 @@ fn layout() -> Layout {
 fn key(layout: &Layout, info: &ResourceInfo) -> fp_store::Key {
     let root = ClusterName::root();
     let namespace = if info.namespaced() { "default" } else { "" };
-    let spot = Spot { cluster: &root, namespace, name: "n1" };
-    layout.key(info, spot).expect("a key")
+    let location = ObjectLocation { cluster: &root, namespace, name: "n1" };
+    layout.key(info, location).expect("a key")
 }
 
-/// Encodes the object, and prints the stored bytes and what is served of them at revision 7.
+/// Encodes the object, then checks the stored bytes and the body served at revision 7.
 fn check(info: &ResourceInfo, object: &str, expect: Expect) {
     let layout = layout();
     let object = json::decode(object.as_bytes()).expect("the test's object is JSON").object;
@@ -38,10 +38,15 @@ fn check(info: &ResourceInfo, object: &str, expect: Expect) {
         Ok(encoded) => {
             let parts = layout.split(&key).expect("a key");
             let read = layout.decode(&parts, &encoded.value, Revision(7));
-            let read = read.expect("what was stored can be read");
-            let written = encoded.draft.at(&parts.cluster, Revision(7));
-            let json = |served: &crate::Served| String::from_utf8_lossy(&served.json).into_owned();
-            assert_eq!(json(&read), json(&written), "the writer sees what a reader sees");
+            let read = read.expect("decode the stored value");
+            let written = encoded.draft.to_served(&parts.cluster, Revision(7));
+            let json =
+                |served: &crate::ServedBody| String::from_utf8_lossy(&served.json).into_owned();
+            assert_eq!(
+                json(&read),
+                json(&written),
+                "the writer and readers must get the same body"
+            );
             assert_eq!(read.labels, written.labels);
             format!("{}\n{}\n", encoded.value.escape_ascii(), json(&read))
         }
@@ -49,7 +54,7 @@ fn check(info: &ResourceInfo, object: &str, expect: Expect) {
     expect.assert_eq(&out);
 }
 
-/// Decodes a stored value of `info` and prints what is served at revision 7.
+/// Decodes a stored value of `info` and checks the body served at revision 7.
 fn check_stored(info: &ResourceInfo, value: &[u8], expect: Expect) {
     let layout = layout();
     let key = key(&layout, info);
@@ -66,7 +71,7 @@ fn check_stored(info: &ResourceInfo, value: &[u8], expect: Expect) {
 
 /// Go kcp stores these in a version that it does not serve.
 #[test]
-fn a_stored_version_may_not_be_served() {
+fn storage_version_can_be_unserved() {
     check(
         builtin("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"),
         r#"{"apiVersion":"admissionregistration.k8s.io/v1","kind":"MutatingAdmissionPolicyBinding","metadata":{"name":"n1"},"spec":{"policyName":"p"}}"#,
@@ -90,7 +95,7 @@ fn builtins_are_protobuf() {
     check(
         configmaps(),
         r#"{"apiVersion":"v2","kind":"ConfigMap","metadata":{"name":"n1"}}"#,
-        expect![[r#"error: "v2" is not the version that is stored"#]],
+        expect![[r#"error: "v2" is not the storage version"#]],
     );
 }
 
@@ -107,7 +112,7 @@ fn custom_resources_are_json() {
 }
 
 #[test]
-fn the_cluster_is_the_keys() {
+fn takes_cluster_from_key() {
     let shirts = custom("example.dev", "shirts", true, "customresources");
     check_stored(
         &shirts,
@@ -119,7 +124,7 @@ fn the_cluster_is_the_keys() {
 }
 
 #[test]
-fn refuses_what_it_cannot_read() {
+fn rejects_unreadable_values() {
     let shirts = custom("example.dev", "shirts", true, "customresources");
     let encrypted = b"k8s:enc:aescbc:v1:key1:\x01\x02";
     check_stored(
@@ -136,24 +141,28 @@ fn refuses_what_it_cannot_read() {
             "error: value is encrypted at rest, which is not supported: decrypt it with the server that wrote it"
         ],
     );
-    check_stored(&shirts, b"k8s\0\n\x00", expect!["error: read or write JSON"]);
-    check_stored(&shirts, b"[]", expect!["error: read or write JSON"]);
+    check_stored(&shirts, b"k8s\0\n\x00", expect!["error: cannot encode or decode JSON"]);
+    check_stored(&shirts, b"[]", expect!["error: cannot encode or decode JSON"]);
     check_stored(
         configmaps(),
         b"\x08\x01",
         expect!["error: stored value is neither JSON nor Kubernetes protobuf"],
     );
-    check_stored(configmaps(), b"k8s\0\x0a\xff", expect!["error: read or write protobuf"]);
+    check_stored(
+        configmaps(),
+        b"k8s\0\x0a\xff",
+        expect!["error: cannot encode or decode protobuf"],
+    );
     check_stored(
         configmaps(),
         b"k8s\0\n\x10\n\x02v9\x12\nConfigMaps",
-        expect![[r#"error: "v9" is not the version that is stored"#]],
+        expect![[r#"error: "v9" is not the storage version"#]],
     );
 }
 
-/// A CRD is kept as Kubernetes keeps it, and comes back as v1.
+/// A CRD is stored in the same format as in Kubernetes, and read back as v1.
 #[test]
-fn crds_are_json_of_v1beta1() {
+fn crds_are_v1beta1_json() {
     check(
         builtin("apiextensions.k8s.io", "customresourcedefinitions"),
         r#"{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"n1"},"spec":{"group":"example.dev","names":{"plural":"shirts","kind":"Shirt","singular":"shirt","listKind":"ShirtList"},"scope":"Namespaced","conversion":{"strategy":"None"},"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}"#,
@@ -164,7 +173,7 @@ fn crds_are_json_of_v1beta1() {
     );
 }
 
-/// An event of either group is a core event in the store.
+/// Events of both groups are stored as core events.
 #[test]
 fn events_are_core_events() {
     let core = r#"{"apiVersion":"v1","kind":"Event","metadata":{"name":"n1","namespace":"default"},"involvedObject":{"kind":"Pod"},"message":"m","reason":"r"}"#;

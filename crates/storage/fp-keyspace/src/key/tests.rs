@@ -1,10 +1,10 @@
-//! Keys both ways.
+//! Tests for building and parsing keys.
 
 use expect_test::{Expect, expect};
 use fp_base::{ClusterName, ClusterScope};
 
 use crate::testing::{builtin, custom};
-use crate::{Layout, PREFIX, Spot};
+use crate::{Layout, ObjectLocation, PREFIX};
 
 fn layout() -> Layout {
     Layout::new(PREFIX, fp_builtin::resources().iter().cloned())
@@ -33,20 +33,25 @@ fn check(keys: &str, expect: Expect) {
             "" => builtin(parts.group, parts.resource, namespaced),
             segment => custom(parts.group, parts.resource, namespaced, segment),
         };
-        let spot = Spot { cluster: &parts.cluster, namespace: parts.namespace, name: parts.name };
-        let built = layout.key(&info, spot).expect("parts of a key make a key");
+        let location = ObjectLocation {
+            cluster: &parts.cluster,
+            namespace: parts.namespace,
+            name: parts.name,
+        };
+        let built = layout.key(&info, location).expect("rebuild the key");
         assert_eq!(&*built, key);
         let namespace = namespaced.then_some(parts.namespace);
         let scope = ClusterScope::One(parts.cluster.clone());
-        let prefix = layout.prefix(&info, &scope, namespace).expect("parts of a key make a prefix");
+        let prefix = layout.prefix(&info, &scope, namespace).expect("build the cluster prefix");
         assert!(key.starts_with(&prefix), "{prefix}");
-        let all = layout.prefix(&info, &ClusterScope::All, namespace).expect("as above");
+        let all =
+            layout.prefix(&info, &ClusterScope::All, namespace).expect("build the wildcard prefix");
         assert!(prefix.starts_with(&all) && all.len() < prefix.len(), "{all}");
     }
     expect.assert_eq(&out);
 }
 
-/// Keys as a Go kcp writes them, one of each shape.
+/// One example of each key format that Go kcp writes.
 #[test]
 fn splits_and_builds() {
     check(
@@ -82,7 +87,7 @@ fn splits_and_builds() {
 }
 
 #[test]
-fn refuses_other_layouts() {
+fn rejects_other_layouts() {
     check(
         "
         /registry
@@ -113,32 +118,32 @@ fn refuses_other_layouts() {
     );
 }
 
-/// No name breaks out of its place in a key.
+/// A name cannot escape its key component.
 #[test]
-fn refuses_names() {
+fn rejects_unsafe_names() {
     let layout = layout();
     let root = ClusterName::root();
     let configmaps = builtin("", "configmaps", true);
     let namespaces = builtin("", "namespaces", false);
     for bad in ["", ".", "..", "a/b", "/", "a\0"] {
-        let spot = Spot { cluster: &root, namespace: "default", name: bad };
-        assert!(layout.key(&configmaps, spot).is_err(), "name {bad:?}");
-        let spot = Spot { cluster: &root, namespace: bad, name: "c1" };
-        assert!(layout.key(&configmaps, spot).is_err(), "namespace {bad:?}");
+        let location = ObjectLocation { cluster: &root, namespace: "default", name: bad };
+        assert!(layout.key(&configmaps, location).is_err(), "name {bad:?}");
+        let location = ObjectLocation { cluster: &root, namespace: bad, name: "c1" };
+        assert!(layout.key(&configmaps, location).is_err(), "namespace {bad:?}");
         let scope = ClusterScope::One(root.clone());
         assert!(layout.prefix(&configmaps, &scope, Some(bad)).is_err(), "prefix {bad:?}");
     }
-    let spot = Spot { cluster: &root, namespace: "default", name: "n1" };
-    assert!(layout.key(&namespaces, spot).is_err(), "a cluster-scoped object in a namespace");
+    let location = ObjectLocation { cluster: &root, namespace: "default", name: "n1" };
+    assert!(layout.key(&namespaces, location).is_err(), "a cluster-scoped object in a namespace");
 }
 
 #[test]
-fn events_of_both_groups_have_one_place() {
+fn both_event_groups_share_keys() {
     let layout = layout();
     let root = ClusterName::root();
     let key = |group| {
-        let spot = Spot { cluster: &root, namespace: "default", name: "e" };
-        layout.key(&builtin(group, "events", true), spot).expect("a key").to_string()
+        let location = ObjectLocation { cluster: &root, namespace: "default", name: "e" };
+        layout.key(&builtin(group, "events", true), location).expect("a key").to_string()
     };
     assert_eq!(key("events.k8s.io"), "/registry/core/events/root/default/e");
     assert_eq!(key("events.k8s.io"), key(""));

@@ -1,8 +1,8 @@
-//! Leases that callers name: etcd's own.
+//! Leases with caller-chosen ids, which map directly to etcd leases.
 //!
-//! etcd grants, keeps and ends a lease by calls of their own, so a transaction of the store is
-//! either of leases or of keys; one of several leases is not atomic. A lease keeps the TTL that it
-//! was granted with.
+//! etcd has separate calls to grant, renew and revoke a lease. A transaction can therefore involve
+//! leases or keys but not both, and it is not atomic across several leases. Renewing a lease does
+//! not change its TTL.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use fp_etcd::proto::{
     Empty, HeaderOnly, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
     LeaseLeasesResponse, LeaseRequest, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use fp_store::{Compare, Error, Key, Lease, LeaseId, LeaseIs, Op, Outcome, Txn};
+use fp_store::{Compare, Error, Key, Lease, LeaseId, LeaseState, Op, Outcome, Txn};
 
-use super::{GRANT, already_exists, is_of_ttl};
-use crate::fault::Fault;
+use super::{GRANT, already_exists, is_ttl_lease};
+use crate::call_error::CallError;
 use crate::rows;
 use crate::shared::Shared;
 
@@ -24,158 +24,166 @@ const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 const LEASES: &str = "/etcdserverpb.Lease/LeaseLeases";
 
-/// What a transaction is about.
+/// Whether a transaction involves keys or leases.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum About {
+pub(crate) enum TxnScope {
     Keys,
     Leases,
-    /// etcd cannot do both at once.
+    /// Not supported by etcd.
     Both,
 }
 
-pub(crate) fn about(txn: &Txn) -> About {
-    let is_of_lease = |compare: &Compare| matches!(compare, Compare::Lease(..));
+pub(crate) fn txn_scope(txn: &Txn) -> TxnScope {
+    let is_lease_compare = |compare: &Compare| matches!(compare, Compare::Lease(..));
     let n_parts = txn.compares.len() + txn.ops.len();
-    let n_of_leases = txn.compares.iter().filter(|compare| is_of_lease(compare)).count()
+    let n_lease_parts = txn.compares.iter().filter(|compare| is_lease_compare(compare)).count()
         + txn.ops.iter().filter(|op| op.key().is_none()).count();
-    match n_of_leases {
-        0 => About::Keys,
-        n if n == n_parts => About::Leases,
-        _ => About::Both,
+    match n_lease_parts {
+        0 => TxnScope::Keys,
+        n if n == n_parts => TxnScope::Leases,
+        _ => TxnScope::Both,
     }
 }
 
 impl Shared {
     pub(crate) async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
-        let Some(found) = self.look_at(id, false).await? else { return Ok(None) };
+        let Some(found) = self.fetch_lease(id, false).await? else { return Ok(None) };
         let left = Duration::from_secs(found.ttl.unsigned_abs());
-        Ok(Some(Lease { ttl_secs: u32::try_from(found.granted_ttl).unwrap_or(u32::MAX), left }))
+        Ok(Some(Lease {
+            ttl_secs: u32::try_from(found.granted_ttl).unwrap_or(u32::MAX),
+            remaining: left,
+        }))
     }
 
     pub(crate) async fn lease_keys(&self, id: LeaseId) -> Result<Vec<Key>, Error> {
-        let found = self.look_at(id, true).await?.unwrap_or_default();
+        let found = self.fetch_lease(id, true).await?.unwrap_or_default();
         let mut keys: Vec<_> = found.keys.iter().filter_map(|key| rows::key(key)).collect();
         keys.sort();
         Ok(keys)
     }
 
     pub(crate) async fn lease_ids(&self) -> Result<Vec<LeaseId>, Error> {
-        let answer = self.client.read::<LeaseLeasesResponse>(LEASES, &Empty {}).await;
-        let found = answer.map_err(Fault::of_read)?.leases.into_iter().map(|lease| lease.id);
-        let mut ids: Vec<_> = found.filter(|id| !is_of_ttl(*id)).collect();
+        let response = self.client.read::<LeaseLeasesResponse>(LEASES, &Empty {}).await;
+        let found =
+            response.map_err(CallError::into_read_error)?.leases.into_iter().map(|lease| lease.id);
+        let mut ids: Vec<_> = found.filter(|id| !is_ttl_lease(*id)).collect();
         ids.sort_unstable();
         Ok(ids)
     }
 
-    /// Those that keys with a TTL of their own share are nobody's.
-    async fn look_at(
+    /// Fetches a lease. The shared leases that implement per-key TTLs are hidden from callers.
+    async fn fetch_lease(
         &self,
         id: LeaseId,
         keys: bool,
     ) -> Result<Option<LeaseTimeToLiveResponse>, Error> {
-        if id == 0 || is_of_ttl(id) {
+        if id == 0 || is_ttl_lease(id) {
             return Ok(None);
         }
         let request = LeaseTimeToLiveRequest { id, keys };
         match self.client.read::<LeaseTimeToLiveResponse>(TIME_TO_LIVE, &request).await {
-            // It is over, or will be as soon as etcd looks.
+            // A negative TTL means that the lease has expired, even if etcd has not removed it yet.
             Ok(found) => Ok(Some(found).filter(|found| found.ttl >= 0)),
-            Err(fault) if fault.is_lease_gone() => Ok(None),
-            Err(fault) => Err(fault.of_read()),
+            Err(error) if error.is_lease_not_found() => Ok(None),
+            Err(error) => Err(error.into_read_error()),
         }
     }
 
-    /// A transaction of leases alone: each of its writes in a call of its own.
+    /// Commits a lease-only transaction, with a separate call for each operation.
     pub(crate) async fn commit_leases(&self, txn: &Txn) -> Result<Outcome, Error> {
         let failed = || Outcome::Failed(vec![None; txn.compares.len()]);
         for compare in &txn.compares {
-            let Compare::Lease(id, is) = compare else { unreachable!("it was looked at") };
-            let is_there = self.lease(*id).await?.is_some();
-            if is_there != (*is == LeaseIs::There) {
+            let Compare::Lease(id, state) = compare else {
+                unreachable!("the transaction only involves leases")
+            };
+            let exists = self.lease(*id).await?.is_some();
+            if exists != (*state == LeaseState::Present) {
                 return Ok(failed());
             }
         }
         let mut revisions = Vec::new();
         for (n, op) in txn.ops.iter().enumerate() {
-            let done = match op {
+            let result = match op {
                 Op::Grant { lease, ttl_secs } => {
-                    self.grant(*lease, *ttl_secs, wanted(txn, *lease)).await
+                    self.grant(*lease, *ttl_secs, expected_state(txn, *lease)).await
                 }
                 Op::Revoke { lease } => {
-                    self.revoke(*lease, wanted(txn, *lease), &mut revisions).await
+                    self.revoke(*lease, expected_state(txn, *lease), &mut revisions).await
                 }
-                Op::Put { .. } | Op::Delete { .. } => unreachable!("it was looked at"),
+                Op::Put { .. } | Op::Delete { .. } => {
+                    unreachable!("the transaction only involves leases")
+                }
             };
-            match done {
+            match result {
                 Ok(true) => {}
                 Ok(false) if n == 0 => return Ok(failed()),
-                // The writes before it are made.
+                // The earlier operations have already been applied.
                 Ok(false) => return Err(Error::Unknown(None)),
-                Err(fault) if n == 0 => return Err(fault.of_write()),
-                Err(fault) => return Err(Error::Unknown(Some(Box::new(fault)))),
+                Err(error) if n == 0 => return Err(error.into_write_error()),
+                Err(error) => return Err(Error::Unknown(Some(Box::new(error)))),
             }
         }
         Ok(Outcome::Committed(revisions))
     }
 
-    /// False: it is there and must not be, or the other way.
+    /// Grants or renews a lease. Returns `false` if the lease is not in the expected state.
     async fn grant(
         &self,
         id: LeaseId,
         ttl_secs: NonZeroU32,
-        wanted: Option<LeaseIs>,
-    ) -> Result<bool, Fault> {
-        if wanted != Some(LeaseIs::There) {
+        expected: Option<LeaseState>,
+    ) -> Result<bool, CallError> {
+        if expected != Some(LeaseState::Present) {
             let request = LeaseGrantRequest { ttl: ttl_secs.get().into(), id };
             match self.client.call::<LeaseGrantResponse>(GRANT, &request).await {
                 Ok(_) => return Ok(true),
-                Err(fault) if already_exists(&fault) => {}
-                Err(fault) => return Err(fault),
+                Err(error) if already_exists(&error) => {}
+                Err(error) => return Err(error),
             }
-            if wanted == Some(LeaseIs::Absent) {
+            if expected == Some(LeaseState::Absent) {
                 return Ok(false);
             }
         }
         self.keep_alive(id).await
     }
 
-    /// False: it is not there.
-    async fn keep_alive(&self, id: LeaseId) -> Result<bool, Fault> {
+    /// Renews a lease. Returns `false` if it does not exist.
+    async fn keep_alive(&self, id: LeaseId) -> Result<bool, CallError> {
         let mut stream = self.client.stream(KEEP_ALIVE, &LeaseRequest { id }).await?;
-        let kept = stream.next_in_time::<LeaseKeepAliveResponse>().await?;
-        Ok(kept.is_some_and(|kept| kept.ttl > 0))
+        let response = stream.next_with_timeout::<LeaseKeepAliveResponse>().await?;
+        Ok(response.is_some_and(|response| response.ttl > 0))
     }
 
-    /// False: it is not there and must be.
+    /// Revokes a lease. Returns `false` if it was expected to exist but does not.
     async fn revoke(
         &self,
         id: LeaseId,
-        wanted: Option<LeaseIs>,
+        expected: Option<LeaseState>,
         revisions: &mut Vec<Revision>,
-    ) -> Result<bool, Fault> {
+    ) -> Result<bool, CallError> {
         let request = LeaseTimeToLiveRequest { id, keys: true };
         let n_keys = match self.client.read(TIME_TO_LIVE, &request).await {
             Ok(LeaseTimeToLiveResponse { keys, .. }) => keys.len(),
-            Err(fault) if fault.is_lease_gone() => 0,
-            // Nothing was written yet.
-            Err(fault) => return Err(fault.unsent()),
+            Err(error) if error.is_lease_not_found() => 0,
+            // Nothing has been written yet.
+            Err(error) => return Err(error.into_unsent()),
         };
         match self.client.call::<HeaderOnly>(REVOKE, &LeaseRequest { id }).await {
-            Ok(answer) => {
-                let at = self.seen(answer.header)?;
+            Ok(response) => {
+                let at = self.accept_header(response.header)?;
                 revisions.extend(self.revisions(n_keys, at));
                 Ok(true)
             }
-            Err(fault) if fault.is_lease_gone() => Ok(wanted != Some(LeaseIs::There)),
-            Err(fault) => Err(fault),
+            Err(error) if error.is_lease_not_found() => Ok(expected != Some(LeaseState::Present)),
+            Err(error) => Err(error),
         }
     }
 }
 
-/// What the transaction compares a lease with.
-fn wanted(txn: &Txn, lease: LeaseId) -> Option<LeaseIs> {
+/// Returns the state that the transaction's compares require of `lease`.
+fn expected_state(txn: &Txn, lease: LeaseId) -> Option<LeaseState> {
     txn.compares.iter().find_map(|compare| match compare {
-        Compare::Lease(id, is) if *id == lease => Some(*is),
+        Compare::Lease(id, state) if *id == lease => Some(*state),
         _ => None,
     })
 }

@@ -1,79 +1,88 @@
-//! From the responses of a watch to batches: pure.
+//! Assembles watch responses into batches. Does no I/O.
 //!
-//! Invariants: events of one transaction are in one batch, however the server cuts its responses;
-//! the progress of a batch is what has been delivered with it (a response with events may name a
-//! revision whose events are still to come).
+//! Invariants:
+//! - The events of a transaction end up in one batch, however the server fragments its responses.
+//! - The progress of a batch covers only delivered events. The header of a response with events may
+//!   name a revision whose events have not arrived yet.
 
 use fp_base::Revision;
 use fp_etcd::proto::{self, EventType, KeyValue, WatchResponse};
-use fp_store::{Batch, Event, EventKind, Life, Row};
+use fp_store::{Batch, Event, EventKind, Lifetime, Row};
 
 use crate::rows;
 
-/// What a response brings.
+/// The result of processing one response.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum AssemblerOutput {
     Nothing,
     Batch(Batch),
-    /// The server has forgotten what comes next, up to this revision; zero: it did not say.
+    /// The next events were compacted. Holds the compact revision, or zero if it is unknown.
     Compacted(Revision),
-    /// The server ended the watch.
-    Ended(String),
+    /// The server canceled the watch.
+    Canceled(String),
 }
 
 pub(crate) struct Assembler {
-    /// Else a transaction may have revisions in all the fragments of a response.
+    /// If `false`, a transaction has several revisions and may span all fragments of a response.
     txn_takes_one_revision: bool,
-    /// Events of the newest transaction that has come, of which more may come.
-    held: Vec<proto::Event>,
+    /// The events of the latest transaction, which may still be incomplete.
+    pending: Vec<proto::Event>,
 }
 
 impl Assembler {
     pub(crate) fn new(txn_takes_one_revision: bool) -> Self {
-        Self { txn_takes_one_revision, held: Vec::new() }
+        Self { txn_takes_one_revision, pending: Vec::new() }
     }
 
-    /// Takes a response in. `progress` is what has been delivered, and moves with what is returned.
-    pub(crate) fn push(&mut self, response: WatchResponse, progress: &mut Revision) -> Step {
+    /// Processes a response. `progress` is the last delivered revision, and advances when a batch
+    /// is returned.
+    pub(crate) fn push(
+        &mut self,
+        response: WatchResponse,
+        progress: &mut Revision,
+    ) -> AssemblerOutput {
         if response.canceled {
             return match response.compact_revision {
-                0 => Step::Ended(response.cancel_reason),
-                at => Step::Compacted(Revision(at)),
+                0 => AssemblerOutput::Canceled(response.cancel_reason),
+                at => AssemblerOutput::Compacted(Revision(at)),
             };
         }
         if response.created {
-            return Step::Nothing;
+            return AssemblerOutput::Nothing;
         }
-        let mut events = std::mem::take(&mut self.held);
+        let mut events = std::mem::take(&mut self.pending);
         if events.is_empty() && response.events.is_empty() && !response.fragment {
             let at = Revision(response.header.map_or(0, |header| header.revision));
             if at <= *progress {
-                return Step::Nothing;
+                return AssemblerOutput::Nothing;
             }
             *progress = at;
-            return Step::Batch(Batch { events: Vec::new(), progress: at });
+            return AssemblerOutput::Batch(Batch { events: Vec::new(), progress: at });
         }
         events.extend(response.events);
         if response.fragment {
             let newest = events.last().map_or(0, revision);
-            let whole = match self.txn_takes_one_revision {
+            let n_complete = match self.txn_takes_one_revision {
                 true => events.partition_point(|event| revision(event) < newest),
                 false => 0,
             };
-            self.held = events.split_off(whole);
+            self.pending = events.split_off(n_complete);
         }
         let Some(last) = events.last().map(|event| Revision(revision(event))) else {
-            return Step::Nothing;
+            return AssemblerOutput::Nothing;
         };
-        let known = progress.0;
-        let new = events.into_iter().filter(|event| revision(event) > known);
+        let delivered = progress.0;
+        let new = events.into_iter().filter(|event| revision(event) > delivered);
         let converted: Option<Vec<Option<Event>>> = new.map(convert).collect();
-        let Some(converted) = converted else { return Step::Compacted(Revision::ZERO) };
+        let Some(converted) = converted else { return AssemblerOutput::Compacted(Revision::ZERO) };
         if last <= *progress {
-            return Step::Nothing;
+            return AssemblerOutput::Nothing;
         }
         *progress = last;
-        Step::Batch(Batch { events: converted.into_iter().flatten().collect(), progress: last })
+        AssemblerOutput::Batch(Batch {
+            events: converted.into_iter().flatten().collect(),
+            progress: last,
+        })
     }
 }
 
@@ -81,7 +90,8 @@ fn revision(event: &proto::Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
 }
 
-/// `None`: the value before is compacted away. `Some(None)`: a key that is no text.
+/// Converts an etcd event. Returns `None` if the previous value was compacted, and `Some(None)` if
+/// the key is not UTF-8.
 fn convert(event: proto::Event) -> Option<Option<Event>> {
     let deleted = event.r#type == EventType::Delete as i32;
     let kv = event.kv.unwrap_or_default();
@@ -106,7 +116,7 @@ fn convert(event: proto::Event) -> Option<Option<Event>> {
 }
 
 fn last_state(before: KeyValue, at: Revision) -> Option<Row> {
-    Some(Row { revision: at, life: Life::Forever, ..rows::row(before)? })
+    Some(Row { revision: at, lifetime: Lifetime::Forever, ..rows::row(before)? })
 }
 
 #[cfg(test)]
@@ -116,7 +126,8 @@ mod tests {
 
     use super::*;
 
-    /// Of a line such as `head=9 more +a@3 ~b@4 -c@5`: `~!b@4` has lost the value before.
+    /// Parses a line such as `head=9 more +a@3 ~b@4 -c@5`. The `!` in `~!b@4` omits the previous
+    /// value.
     fn response(line: &str) -> WatchResponse {
         let mut response = WatchResponse::default();
         for word in line.split(' ') {
@@ -171,15 +182,15 @@ mod tests {
 
     fn assemble(mut assembler: Assembler, start: i64, lines: &[&str], want: Expect) {
         let mut progress = Revision(start);
-        let mut shown = String::new();
+        let mut actual = String::new();
         for line in lines {
-            let step = assembler.push(response(line), &mut progress);
-            let text = match step {
-                Step::Nothing => "nothing".into(),
-                Step::Compacted(at) => format!("compacted {at}"),
-                Step::Ended(why) => format!("ended: {why}"),
-                Step::Batch(batch) => {
-                    let one = |e: &Event| {
+            let output = assembler.push(response(line), &mut progress);
+            let text = match output {
+                AssemblerOutput::Nothing => "nothing".into(),
+                AssemblerOutput::Compacted(at) => format!("compacted {at}"),
+                AssemblerOutput::Canceled(why) => format!("ended: {why}"),
+                AssemblerOutput::Batch(batch) => {
+                    let format_event = |e: &Event| {
                         let before = e.previous.as_deref().map(String::from_utf8_lossy);
                         let value = String::from_utf8_lossy(&e.row.value);
                         format!(
@@ -187,17 +198,17 @@ mod tests {
                             e.kind, e.row.key, e.row.revision, e.previous_revision
                         )
                     };
-                    let events: String = batch.events.iter().map(one).collect();
+                    let events: String = batch.events.iter().map(format_event).collect();
                     format!("{events}progress {}", batch.progress)
                 }
             };
-            shown.push_str(&format!("{text}\n"));
+            actual.push_str(&format!("{text}\n"));
         }
-        want.assert_eq(&shown);
+        want.assert_eq(&actual);
     }
 
     #[test]
-    fn kinds_and_values_before() {
+    fn converts_kinds_and_previous_values() {
         check(
             2,
             &["created head=9", "head=9 +a@3 ~b@4 -c@5 +?@6"],
@@ -209,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_of_several_revisions_is_never_cut() {
+    fn never_splits_multi_revision_transaction() {
         assemble(
             Assembler::new(false),
             2,
@@ -225,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_is_never_cut() {
+    fn never_splits_revision() {
         check(
             2,
             &["head=9 more +a@3 +b@4 +c@4", "head=9 more +d@4", "head=9 +e@4 +f@5", "head=9"],
@@ -248,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn progress_is_what_was_delivered() {
+    fn progress_covers_only_delivered_events() {
         check(
             2,
             &["head=9 +a@3", "head=9", "head=8", "head=9"],
@@ -259,7 +270,7 @@ mod tests {
             nothing
         "#]],
         );
-        // A watch from the future, and a member that lags.
+        // The watch starts at a future revision, or the member is lagging.
         check(
             20,
             &["head=9", "head=21"],
@@ -268,7 +279,7 @@ mod tests {
             progress 21
         "#]],
         );
-        // What has been delivered does not come again.
+        // Delivered events are not repeated.
         check(
             4,
             &["head=9 +a@3", "head=9 +a@4 +b@5"],
@@ -280,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn ends() {
+    fn reports_compaction_and_cancellation() {
         check(
             2,
             &["head=9 compacted=7"],

@@ -1,4 +1,4 @@
-//! An etcd that is killed, is full, forgets, or refuses.
+//! Tests with an etcd that is killed, runs out of space, compacts history or rejects requests.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,29 +9,29 @@ use fp_store::{Compare, Error, EventKind, Op, Store, VALUE_BYTES_MAX};
 
 use super::*;
 
-/// etcd is killed and started again, five times, under writes and under a watch. What was
-/// acknowledged is there; what surely failed is not; the watch has every write once.
+/// Kills and restarts etcd five times during writes and a watch. Acknowledged writes must exist,
+/// definitely failed writes must not, and the watch must deliver every write once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn killed_under_writes_and_a_watch() {
+async fn survives_kills_during_writes_and_watch() {
     const KILLS: usize = 5;
     const WRITERS: usize = 8;
     let server = Etcd::start(&[]);
     let (writing, watching) = (open(&server).await, open(&server).await);
     let mut watcher = watch(&watching, Revision(2)).await;
-    let over = AtomicBool::new(false);
-    let (over, writing) = (&over, &writing);
-    // Each write makes a key of its own, so that its fate can be told afterwards.
+    let done = AtomicBool::new(false);
+    let (done, writing) = (&done, &writing);
+    // Each write creates its own key, so that we can check its outcome afterwards.
     let write = |writer: usize| async move {
         let (mut acknowledged, mut failed, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
         for n in 0.. {
-            if over.load(Ordering::Relaxed) {
+            if done.load(Ordering::Relaxed) {
                 break;
             }
             let key = format!("/w/{writer}-{n:06}");
             match super::write(writing, vec![Compare::Absent((&*key).into())], set(&key, "x")).await
             {
                 Ok(Some(_)) => acknowledged.push(key),
-                Ok(None) => panic!("{key} was written by nobody else, and is a conflict"),
+                Ok(None) => panic!("unexpected conflict on {key}, which has no other writer"),
                 Err(Error::Unknown(_)) => unknown.push(key),
                 Err(Error::Unavailable { .. }) => {
                     failed.push(key);
@@ -53,38 +53,42 @@ async fn killed_under_writes_and_a_watch() {
                     tokio::time::sleep(Duration::from_millis(20)).await;
                 }
             };
-            tokio::time::timeout(PATIENCE, up).await.expect("it comes up again");
+            tokio::time::timeout(TIMEOUT, up).await.expect("etcd should restart");
         }
-        over.store(true, Ordering::Relaxed);
+        done.store(true, Ordering::Relaxed);
     };
     let writers = futures_util::future::join_all((0..WRITERS).map(write));
-    let (fates, ()) = tokio::join!(writers, kill);
+    let (outcomes, ()) = tokio::join!(writers, kill);
     let head = writing.head().await.expect("head");
     let events = events_up_to(&mut watcher, head).await;
     let page = writing.list(Default::default()).await.expect("list");
-    let there: HashSet<&str> = page.rows.iter().map(|row| &*row.key).collect();
+    let stored: HashSet<&str> = page.rows.iter().map(|row| &*row.key).collect();
     let (mut n_failed, mut n_unknown) = (0, 0);
-    for (acknowledged, failed, unknown) in &fates {
+    for (acknowledged, failed, unknown) in &outcomes {
         for key in acknowledged {
-            assert!(there.contains(&**key), "{key} was acknowledged and is lost");
+            assert!(stored.contains(&**key), "{key} was acknowledged but is missing");
         }
         for key in failed {
-            assert!(!there.contains(&**key), "{key} surely failed and is there");
+            assert!(!stored.contains(&**key), "{key} was reported as failed but exists");
         }
         n_failed += failed.len();
         n_unknown += unknown.len();
     }
-    assert!(n_failed > 0 && n_unknown > 0, "{n_failed} failed, {n_unknown} unknown: no fault hit");
+    assert!(
+        n_failed > 0 && n_unknown > 0,
+        "the kills affected too few writes: {n_failed} failed, {n_unknown} unknown"
+    );
     let seen: Vec<_> = events.iter().map(|e| (e.row.revision, e.row.key.clone())).collect();
-    let mut wanted: Vec<_> = page.rows.iter().map(|row| (row.revision, row.key.clone())).collect();
-    wanted.sort();
-    assert_eq!(seen, wanted, "a hole, a duplicate, or an order of its own");
+    let mut expected: Vec<_> =
+        page.rows.iter().map(|row| (row.revision, row.key.clone())).collect();
+    expected.sort();
+    assert_eq!(seen, expected, "events are missing, duplicated or out of order");
 }
 
-/// A watcher that stands still while compaction passes is told so, and before that it has every
-/// event in order.
+/// A stalled watcher that falls behind compaction gets an error. Until then it gets every event in
+/// order.
 #[tokio::test]
-async fn compaction_passes_a_watcher_that_stands_still() {
+async fn stalled_watcher_detects_compaction() {
     const WRITES: i64 = 1500;
     let server = Etcd::start(&[]);
     let store = open(&server).await;
@@ -97,11 +101,13 @@ async fn compaction_passes_a_watcher_that_stands_still() {
     store.compact(last).await.expect("compact");
     let mut next = Revision(2);
     let error = loop {
-        let batch = tokio::time::timeout(PATIENCE, stopped.next()).await.expect("it is told");
+        let batch = tokio::time::timeout(TIMEOUT, stopped.next())
+            .await
+            .expect("the watcher should return in time");
         match batch {
             Ok(batch) => {
                 for event in batch.events {
-                    assert_eq!(event.row.revision, next, "a hole");
+                    assert_eq!(event.row.revision, next, "an event is missing");
                     next = next.next();
                 }
             }
@@ -109,10 +115,10 @@ async fn compaction_passes_a_watcher_that_stands_still() {
         }
     };
     assert!(matches!(error, Error::Compacted { oldest, .. } if oldest == last.next()), "{error}");
-    assert!(next < last, "the watcher never stood still");
+    assert!(next < last, "the watcher never fell behind");
 }
 
-/// A watch that etcd's end breaks resumes only above the compact revision.
+/// A watch interrupted by an etcd crash can only resume above the compact revision.
 #[tokio::test]
 async fn compaction_while_a_watch_is_broken() {
     let server = Etcd::start(&[]);
@@ -121,65 +127,70 @@ async fn compaction_while_a_watch_is_broken() {
     let mut broken = watch(&store, first).await;
     assert_eq!(events_up_to(&mut broken, first).await.len(), 1);
     server.down();
-    // Nobody polls the watcher: to it all this happens at once.
+    // The watcher is not polled, so it cannot reconnect before the compaction.
     server.up();
     let another = open(&server).await;
     put(&another, "/a", "2").await;
     let last = put(&another, "/a", "3").await;
     another.compact(last).await.expect("compact");
-    let told = tokio::time::timeout(PATIENCE, broken.next()).await.expect("it is told");
-    assert!(matches!(told, Err(Error::Compacted { .. })), "{told:?}");
+    let result = tokio::time::timeout(TIMEOUT, broken.next())
+        .await
+        .expect("the watcher should return in time");
+    assert!(matches!(result, Err(Error::Compacted { .. })), "{result:?}");
 }
 
-/// A full etcd refuses, and says so; what it refused as surely not written is not there, and
-/// deletes still pass.
+/// A full etcd rejects writes with a clear error. Writes reported as definitely failed are not
+/// applied, and deletes still work.
 #[tokio::test]
-async fn a_full_etcd() {
+async fn full_etcd_rejects_writes() {
     let server = Etcd::start(&["--quota-backend-bytes=3000000"]);
     let store = open(&server).await;
     let value = "v".repeat(100 << 10);
-    let (mut unknown, mut refused) = (Vec::new(), Vec::new());
-    // etcd sees how full it is only every so often, however much was written since: hence no
-    // number of writes, and a pause after each, so that few are too many.
-    let begun = std::time::Instant::now();
+    let (mut unknown, mut rejected) = (Vec::new(), Vec::new());
+    // etcd only checks its size periodically, so the number of writes is not fixed. Pausing after
+    // each write limits the overshoot.
+    let started = std::time::Instant::now();
     for n in 0.. {
         let key = format!("/{n}");
         match write(&store, Vec::new(), set(&key, &value)).await {
             Ok(_) => {}
             Err(Error::Unknown(_)) => unknown.push(key),
-            Err(Error::Unavailable { what, .. }) => {
+            Err(Error::Unavailable { reason: what, .. }) => {
                 assert!(what.contains("no space left"), "{what}");
-                refused.push(key);
+                rejected.push(key);
             }
             Err(error) => panic!("{error}"),
         }
-        if refused.len() > 3 {
+        if rejected.len() > 3 {
             break;
         }
-        assert!(begun.elapsed() < PATIENCE, "it is never full: {n} writes, {unknown:?}");
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "etcd did not fill up after {n} writes, unknown: {unknown:?}"
+        );
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    for key in refused {
+    for key in rejected {
         assert_eq!(store.get(&key, Revision::ZERO).await.expect("get"), None, "{key}");
     }
     let delete = Op::Delete { key: "/0".into() };
     assert!(write(&store, Vec::new(), delete).await.expect("commit").is_some());
 }
 
-/// What is larger than etcd takes is refused by its name; the store goes on.
+/// An oversized value is rejected with an error that names its key, and the store keeps working.
 #[tokio::test]
-async fn too_large() {
+async fn rejects_oversized_values() {
     let server = Etcd::start(&[]);
     let store = open(&server).await;
     for bytes in [VALUE_BYTES_MAX, VALUE_BYTES_MAX - 16] {
-        let refused = write(&store, Vec::new(), set("/a", &"v".repeat(bytes))).await.unwrap_err();
-        let named = matches!(&refused, Error::TooLarge { key, bytes: n, max } if &**key == "/a" && *n == bytes && max < n);
-        assert!(named, "{refused}");
+        let rejected = write(&store, Vec::new(), set("/a", &"v".repeat(bytes))).await.unwrap_err();
+        let names_key = matches!(&rejected, Error::TooLarge { key, bytes: n, max } if &**key == "/a" && *n == bytes && max < n);
+        assert!(names_key, "{rejected}");
     }
     put(&store, "/a", &"v".repeat(VALUE_BYTES_MAX - 4096)).await;
 }
 
-/// Keys of one TTL share a lease, live as long as they must, and end in order, across a restart.
+/// Keys with a TTL survive an etcd restart and expire no earlier than their TTL.
 #[tokio::test]
 async fn leases_across_a_restart() {
     let server = Etcd::start(&[]);
@@ -187,10 +198,10 @@ async fn leases_across_a_restart() {
     let leased = |key: &str, secs| Op::Put {
         key: key.into(),
         value: Bytes::from("x"),
-        life: Life::secs(secs),
+        lifetime: Lifetime::secs(secs),
     };
     let from = store.head().await.expect("head").next();
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     for key in ["/short/a", "/short/b"] {
         write(&store, Vec::new(), leased(key, 2)).await.expect("commit");
     }
@@ -199,14 +210,15 @@ async fn leases_across_a_restart() {
     server.up();
     let reopened = open(&server).await;
     let mut watcher = reopened.watch("/short/", from).await.expect("watch");
-    let mut gone = Vec::new();
-    while gone.len() < 2 {
-        let batch = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("they end");
+    let mut deleted = Vec::new();
+    while deleted.len() < 2 {
+        let batch =
+            tokio::time::timeout(TIMEOUT, watcher.next()).await.expect("the keys should expire");
         let events = batch.expect("next").events;
-        gone.extend(events.into_iter().filter(|e| e.kind == EventKind::Deleted));
+        deleted.extend(events.into_iter().filter(|e| e.kind == EventKind::Deleted));
     }
-    assert!(begun.elapsed() >= Duration::from_secs(2), "too early");
-    let left = reopened.list(Default::default()).await.expect("list").rows;
-    let left: Vec<_> = left.iter().map(|row| (&*row.key, row.life)).collect();
-    assert_eq!(left, [("/long", Life::secs(3600))]);
+    assert!(started.elapsed() >= Duration::from_secs(2), "the keys expired too early");
+    let remaining = reopened.list(Default::default()).await.expect("list").rows;
+    let remaining: Vec<_> = remaining.iter().map(|row| (&*row.key, row.lifetime)).collect();
+    assert_eq!(remaining, [("/long", Lifetime::secs(3600))]);
 }

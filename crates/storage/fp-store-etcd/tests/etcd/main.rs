@@ -1,9 +1,9 @@
-//! The store on a real etcd: conformance, several servers, faults, what is refused. And the gRPC
-//! endpoint as this store sees it.
+//! Tests the store against a real etcd: conformance, multiple servers, faults and startup checks.
+//! Also uses the store as a client to test our own gRPC endpoint.
 
-mod beside;
 mod faults;
 mod opening;
+mod peers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,16 +12,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_store::conformance::{self, events_up_to};
-use fp_store::{Compare, Error, Life, MemoryStore, Op, Outcome, Store, Txn, Watcher};
+use fp_store::{Compare, Error, Lifetime, MemoryStore, Op, Outcome, Store, Txn, Watcher};
 use fp_store_etcd::{EtcdStore, Servers, TlsFiles};
 use fp_store_sql::{SqliteStore, Tuning};
 use parking_lot::Mutex;
-use test_servers::endpoint::Served;
+use test_servers::endpoint::TestEndpoint;
 use test_servers::etcd::Etcd;
 
-/// The most that any single wait takes.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// The suite writes a value as large as the contract allows, which is more than etcd's default.
+/// The timeout for any single wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The suite writes a maximum-size value, which exceeds etcd's default request limit.
 const LARGE_REQUESTS: &str = "--max-request-bytes=4000000";
 
 fn servers(url: &str) -> Servers {
@@ -34,7 +34,7 @@ async fn open(server: &Etcd) -> Arc<EtcdStore> {
 
 fn set(key: &str, value: &str) -> Op {
     let value = Bytes::copy_from_slice(value.as_bytes());
-    Op::Put { key: key.into(), value, life: Life::Forever }
+    Op::Put { key: key.into(), value, lifetime: Lifetime::Forever }
 }
 
 async fn write(
@@ -62,18 +62,18 @@ async fn conforms() {
     conformance::run_all(async || {
         let fresh = Etcd::start(&[LARGE_REQUESTS]);
         let store = open(&fresh).await as Arc<dyn Store>;
-        // The one before is not needed any more.
+        // Stop the previous server.
         drop(server.lock().replace(fresh));
         store
     })
     .await;
 }
 
-/// The endpoint over `make`'s stores conforms as well.
-async fn conforms_through_the_endpoint(make: impl Fn() -> Arc<dyn Store>) {
+/// Runs the conformance suite through the gRPC endpoint, backed by stores from `new_store`.
+async fn conforms_through_the_endpoint(new_store: impl Fn() -> Arc<dyn Store>) {
     let served = Mutex::new(None);
-    conformance::run_all_but_last_keys(async || {
-        let fresh = Served::start(make());
+    conformance::run_all_but_max_char_keys(async || {
+        let fresh = TestEndpoint::start(new_store());
         let store = EtcdStore::open_ferroplane_store(servers(&fresh.url)).await.expect("open");
         let limits = store.limits();
         assert!(!limits.txn_takes_one_revision && limits.txn_keys_are_distinct);
@@ -90,7 +90,7 @@ async fn the_endpoint_over_memory_conforms() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_endpoint_over_sqlite_conforms() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let dir = tempfile::tempdir().expect("a temporary directory");
     let n_files = AtomicU64::new(0);
     conforms_through_the_endpoint(|| {
         let name = format!("{}.db", n_files.fetch_add(1, Ordering::Relaxed));
@@ -101,15 +101,15 @@ async fn the_endpoint_over_sqlite_conforms() {
             compact_keep: Duration::from_secs(600),
             compact_keep_revisions: 1000,
         };
-        SqliteStore::open(&folder.path().join(name), tuning).expect("open")
+        SqliteStore::open(&dir.path().join(name), tuning).expect("open")
     })
     .await;
 }
 
-/// The first write of all is one since revision zero, also where it has revision 1.
+/// The very first write counts as a change since revision zero, even if it has revision 1.
 #[tokio::test]
 async fn unchanged_since_the_beginning() {
-    let (server, served) = (Etcd::start(&[]), Served::start(MemoryStore::new()));
+    let (server, served) = (Etcd::start(&[]), TestEndpoint::start(MemoryStore::new()));
     let endpoint = EtcdStore::open_ferroplane_store(servers(&served.url)).await.expect("open");
     for store in [open(&server).await, endpoint] {
         for is_first in [true, false] {

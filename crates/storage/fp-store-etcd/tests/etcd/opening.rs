@@ -1,4 +1,4 @@
-//! Who is accepted as a store, and what is said to the others.
+//! Tests which servers the store accepts, and the errors for the others.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_etcd::proto::{ResponseHeader, StatusResponse};
 use fp_etcd::{Body, frame};
-use fp_net::{BindOptions, Listener, Serving};
+use fp_net::{BindOptions, Listener, ServerHandle};
 use fp_store::MemoryStore;
 use http::{HeaderMap, HeaderValue, Response};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
@@ -18,9 +18,9 @@ fn listener() -> Listener {
     Listener::bind(any, BindOptions::default()).expect("a free port")
 }
 
-/// A server that answers `Status` with this header and version, and `Txn` as kine does when it
-/// does not know one.
-fn fake(cluster_id: u64, version: &'static str, txn: &'static str) -> (String, Serving) {
+/// Starts a fake server that reports this cluster id and version. It rejects transactions with the
+/// message `txn_error`, like kine, unless that is empty.
+fn fake(cluster_id: u64, version: &'static str, txn_error: &'static str) -> (String, ServerHandle) {
     let listener = listener();
     let url = format!("http://{}", listener.addr());
     let handler = move |request: http::Request<hyper::body::Incoming>, _| async move {
@@ -32,53 +32,54 @@ fn fake(cluster_id: u64, version: &'static str, txn: &'static str) -> (String, S
                 let version = version.to_owned();
                 let bytes = frame(&StatusResponse { header, version, ..Default::default() });
                 status.insert("grpc-status", HeaderValue::from_static("0"));
-                Response::new(Body::One(Some(bytes), Some(status)))
+                Response::new(Body::Unary(Some(bytes), Some(status)))
             }
-            _ if txn.is_empty() => {
+            _ if txn_error.is_empty() => {
                 status.insert("grpc-status", HeaderValue::from_static("0"));
-                Response::new(Body::One(Some(Bytes::from_static(&[0; 5])), Some(status)))
+                Response::new(Body::Unary(Some(Bytes::from_static(&[0; 5])), Some(status)))
             }
             _ => {
                 let mut response = Response::new(Body::Plain(None));
                 response.headers_mut().insert("grpc-status", HeaderValue::from_static("3"));
-                response.headers_mut().insert("grpc-message", HeaderValue::from_static(txn));
+                response.headers_mut().insert("grpc-message", HeaderValue::from_static(txn_error));
                 response
             }
         };
         response.headers_mut().insert("content-type", grpc);
         response
     };
-    (url, fp_net::serve_clear(listener, 100, handler))
+    (url, fp_net::serve_plaintext(listener, 100, handler))
 }
 
-async fn refusal(servers: Servers) -> String {
-    let shown = servers.to_string();
-    let opened = tokio::time::timeout(PATIENCE, EtcdStore::open(servers, None)).await;
-    match opened.expect("it is answered") {
+async fn open_error(servers: Servers) -> String {
+    let addresses = servers.to_string();
+    let opened = tokio::time::timeout(TIMEOUT, EtcdStore::open(servers, None)).await;
+    match opened.expect("open should return in time") {
         Ok(_) => "opened".into(),
-        Err(error) => error.to_string().replace(&shown, "URL"),
+        Err(error) => error.to_string().replace(&addresses, "URL"),
     }
 }
 
 /// In TLS 1.3 the server rejects a client certificate after the client has begun to write, so a
 /// TCP reset can overtake the alert. Retries until the alert arrives.
-async fn alert(servers: Servers) -> String {
+async fn tls_alert(servers: Servers) -> String {
     for _ in 0..20 {
-        let error = refusal(servers.clone()).await;
+        let error = open_error(servers.clone()).await;
         assert!(error.starts_with("URL cannot be used: "), "{error}");
         if error.contains("alert") {
             return error;
         }
     }
-    refusal(servers).await
+    open_error(servers).await
 }
 
 #[tokio::test]
-async fn who_is_no_store() {
+async fn rejects_unsupported_servers() {
     const UNSUPPORTED: &str = "etcdserver: unsupported operations in txn request";
-    let kine = "URL is a kine, which has no transactions over two keys: name its database instead, sqlite://<file> or postgres://user@host/database";
+    let kine = "URL is a kine server, which does not support multi-key transactions: specify its \
+         database instead, as sqlite://<file> or postgres://user@host/database";
     let old =
-        "URL is etcd 3.5.12: 3.5.13 or later is needed, for watches that tell their progress truly";
+        "URL is etcd 3.5.12: 3.5.13 or later is required for correct watch progress notifications";
     let cases = [
         (fake(0, "3.6.11", UNSUPPORTED), kine),
         (fake(7, "3.6.11", UNSUPPORTED), kine),
@@ -86,28 +87,29 @@ async fn who_is_no_store() {
         (fake(7, "3.5.12", ""), old),
     ];
     for ((url, serving), want) in cases {
-        assert_eq!(refusal(servers(&url)).await, want);
+        assert_eq!(open_error(servers(&url)).await, want);
         serving.drain(Duration::ZERO).await;
     }
-    let ours = Served::start(MemoryStore::new());
+    let endpoint = TestEndpoint::start(MemoryStore::new());
     assert_eq!(
-        refusal(servers(&ours.url)).await,
-        "URL is a `ferroplane store`: name its database instead, sqlite://<file> or postgres://user@host/database"
+        open_error(servers(&endpoint.url)).await,
+        "URL is a `ferroplane store`: specify its database instead, as sqlite://<file> or \
+         postgres://user@host/database"
     );
 }
 
-/// The way in that tests have to a `ferroplane store` is to that alone.
+/// `open_ferroplane_store` rejects other kinds of server.
 #[tokio::test]
-async fn what_is_no_ferroplane_store() {
+async fn open_ferroplane_store_rejects_etcd() {
     let server = Etcd::start(&[]);
     let opened = EtcdStore::open_ferroplane_store(servers(&server.url())).await;
-    let said = opened.err().expect("it is an etcd").to_string();
-    assert!(said.ends_with("it is no `ferroplane store`"), "{said}");
+    let error = opened.err().expect("etcd should be rejected").to_string();
+    assert!(error.ends_with("the server is not a `ferroplane store`"), "{error}");
 }
 
-/// A cluster that comes up late is waited for; one that never does is named.
+/// The store waits for a server that starts late. If it never starts, the error names it.
 #[tokio::test]
-async fn a_late_server() {
+async fn waits_for_late_server() {
     let server = Etcd::new("http", &[]);
     let late = async {
         tokio::time::sleep(Duration::from_secs(2)).await;
@@ -116,16 +118,16 @@ async fn a_late_server() {
     let (store, ()) = tokio::join!(EtcdStore::open(servers(&server.url()), None), late);
     put(&store.expect("open"), "/a", "1").await;
     let port = test_servers::free_port();
-    let never = refusal(servers(&format!("http://127.0.0.1:{port}"))).await;
-    assert!(never.starts_with("URL cannot be used: URL: Connection refused"), "{never}");
+    let error = open_error(servers(&format!("http://127.0.0.1:{port}"))).await;
+    assert!(error.starts_with("URL cannot be used: URL: Connection refused"), "{error}");
 }
 
-/// The first of several members that answers is used, and another when it is gone.
+/// The store skips unreachable members.
 #[tokio::test]
-async fn several_members() {
+async fn skips_unreachable_members() {
     let server = Etcd::start(&[]);
-    let nobody = format!("http://127.0.0.1:{}", test_servers::free_port());
-    let both = Servers::parse(&[&nobody, &server.url()], TlsFiles::default()).expect("URLs");
+    let unreachable = format!("http://127.0.0.1:{}", test_servers::free_port());
+    let both = Servers::parse(&[&unreachable, &server.url()], TlsFiles::default()).expect("URLs");
     let store = EtcdStore::open(both, None).await.expect("open");
     put(&store, "/a", "1").await;
 }
@@ -137,21 +139,21 @@ struct Pki {
 impl Pki {
     fn new(name: &str) -> Self {
         let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::new(Vec::new()).expect("no names");
+        let mut params = CertificateParams::new(Vec::new()).expect("certificate parameters");
         params.distinguished_name.push(rcgen::DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(params, key).expect("an authority");
+        let authority = CertifiedIssuer::self_signed(params, key).expect("a CA certificate");
         Self { authority }
     }
 
-    /// Writes the authority's certificate and a pair of its own; their paths.
-    fn write(&self, folder: &std::path::Path, name: &str) -> TlsFiles {
+    /// Writes the CA certificate and a newly issued certificate and key. Returns their paths.
+    fn write(&self, dir: &std::path::Path, name: &str) -> TlsFiles {
         let key = KeyPair::generate().expect("a key");
-        let mut params = CertificateParams::new(Vec::new()).expect("no names");
+        let mut params = CertificateParams::new(Vec::new()).expect("certificate parameters");
         params.subject_alt_names = vec![SanType::IpAddress(Ipv4Addr::LOCALHOST.into())];
         let certificate = params.signed_by(&key, &self.authority).expect("a certificate");
         let put = |suffix: &str, text: String| {
-            let path = folder.join(format!("{name}.{suffix}"));
+            let path = dir.join(format!("{name}.{suffix}"));
             std::fs::write(&path, text).expect("write a file");
             Some(path)
         };
@@ -165,11 +167,11 @@ impl Pki {
 
 #[tokio::test]
 async fn tls_with_a_client_certificate() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (pki, stranger) = (Pki::new("ours"), Pki::new("strangers"));
-    let serving = pki.write(folder.path(), "server");
-    let client = pki.write(folder.path(), "client");
-    let other = stranger.write(folder.path(), "other");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (pki, other_pki) = (Pki::new("ours"), Pki::new("strangers"));
+    let serving = pki.write(dir.path(), "server");
+    let client = pki.write(dir.path(), "client");
+    let other = other_pki.write(dir.path(), "other");
     let path = |path: &Option<std::path::PathBuf>| path.clone().expect("set").display().to_string();
     let server = Etcd::new(
         "https",
@@ -186,19 +188,22 @@ async fn tls_with_a_client_certificate() {
     put(&store, "/a", "1").await;
 
     let wrong_ca = TlsFiles { ca: other.ca.clone(), ..client.clone() };
-    let said = refusal(with(&wrong_ca)).await;
-    assert!(said.contains("invalid peer certificate: UnknownIssuer"), "{said}");
-    let no_pair = TlsFiles { ca: client.ca.clone(), certificate: None, key: None };
-    let said = alert(with(&no_pair)).await;
-    assert!(said.contains("CertificateRequired"), "{said}");
+    let error = open_error(with(&wrong_ca)).await;
+    assert!(error.contains("invalid peer certificate: UnknownIssuer"), "{error}");
+    let no_client_cert = TlsFiles { ca: client.ca.clone(), certificate: None, key: None };
+    let error = tls_alert(with(&no_client_cert)).await;
+    assert!(error.contains("CertificateRequired"), "{error}");
     let not_trusted = TlsFiles { ca: client.ca.clone(), ..other };
-    let said = alert(with(&not_trusted)).await;
-    assert!(said.contains("UnknownCA"), "{said}");
-    let missing = TlsFiles { ca: Some(folder.path().join("none")), ..client };
-    let said = refusal(with(&missing)).await;
-    assert!(said.starts_with("TLS to URL: ") && said.contains("No such file"), "{said}");
-    // To a server that wants TLS in the clear.
-    let clear = servers(&server.url().replace("https", "http"));
-    let said = refusal(clear).await;
-    assert!(said.starts_with("URL cannot be used: "), "{said}");
+    let error = tls_alert(with(&not_trusted)).await;
+    assert!(error.contains("UnknownCA"), "{error}");
+    let missing = TlsFiles { ca: Some(dir.path().join("none")), ..client };
+    let error = open_error(with(&missing)).await;
+    assert!(
+        error.starts_with("cannot set up TLS for URL: ") && error.contains("No such file"),
+        "{error}"
+    );
+    // Connect in plaintext to a server that requires TLS.
+    let plaintext = servers(&server.url().replace("https", "http"));
+    let error = open_error(plaintext).await;
+    assert!(error.starts_with("URL cannot be used: "), "{error}");
 }

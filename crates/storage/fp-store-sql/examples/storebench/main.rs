@@ -1,11 +1,15 @@
-//! Writes per second and CPU per write of the SQLite store at 1, 8 and 16 callers; with `pair`, how
-//! late two processes on one file see each other's commits; with `steady`, what compaction costs
-//! 1,000 writes a second.
+//! Benchmarks the SQLite store.
 //!
-//! `cargo run --release -p fp-store-sql --example storebench [folder] [seconds] [pair|steady]`
-//! The folder decides which disk is measured; the figure that a shared machine cannot spoil is the
-//! CPU per write. Each caller creates keys with a value of 1,000 bytes for half of the time and
-//! updates them for the other half, and then asks for the newest revision and for a key.
+//! `cargo run --release -p fp-store-sql --example storebench [directory] [seconds] [pair|steady]`
+//!
+//! By default it measures writes per second and CPU time per write with 1, 8 and 16 callers. Each
+//! caller creates keys with 1,000-byte values for half of the time and updates them for the other
+//! half. It also measures the cost of `head` and `get`.
+//!
+//! - `pair` measures how long a process takes to see another's commits to the same file.
+//! - `steady` measures the cost of compaction at 1,000 writes per second.
+//!
+//! The directory selects the disk. On a shared machine, only the CPU time per write is reliable.
 
 mod pair;
 mod steady;
@@ -21,30 +25,30 @@ use crate::store::{open, put};
 
 const CALLERS: [usize; 3] = [1, 8, 16];
 
-type Written = Vec<(Key, Revision)>;
+type WrittenKeys = Vec<(Key, Revision)>;
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() {
     let mut args = std::env::args().skip(1);
-    let folder = args.next().unwrap_or_else(|| ".".into());
+    let dir = args.next().unwrap_or_else(|| ".".into());
     let seconds = args.next().and_then(|text| text.parse().ok()).unwrap_or(2.0);
     let time = Duration::from_secs_f64(seconds);
     match args.next().as_deref() {
         None => {}
-        Some("pair") => return pair::run(Path::new(&folder), time).await,
-        Some("steady") => return steady::run(Path::new(&folder), time).await,
-        Some("writer") => return pair::write(Path::new(&folder)).await,
-        Some(mode) => panic!("{mode} is no mode"),
+        Some("pair") => return pair::run(Path::new(&dir), time).await,
+        Some("steady") => return steady::run(Path::new(&dir), time).await,
+        Some("writer") => return pair::write(Path::new(&dir)).await,
+        Some(mode) => panic!("unknown mode {mode}"),
     }
     println!("callers  creates/s  CPU us each   updates/s  CPU us each");
     for n_callers in CALLERS {
-        let folder = tempfile::tempdir_in(&folder).expect("a folder");
-        run(folder.path(), n_callers, Duration::from_secs_f64(seconds / 2.0)).await;
+        let dir = tempfile::tempdir_in(&dir).expect("a temporary directory");
+        run(dir.path(), n_callers, Duration::from_secs_f64(seconds / 2.0)).await;
     }
 }
 
-async fn run(folder: &Path, n_callers: usize, time: Duration) {
-    let store = open(folder);
+async fn run(dir: &Path, n_callers: usize, time: Duration) {
+    let store = open(dir);
     let (creates, written) = measure(n_callers, |caller| {
         let store = store.clone();
         tokio::spawn(async move { create(&*store, caller, time).await })
@@ -52,7 +56,8 @@ async fn run(folder: &Path, n_callers: usize, time: Duration) {
     .await;
     let mut written = written.into_iter();
     let (updates, _) = measure(n_callers, |_| {
-        let (store, written) = (store.clone(), written.next().expect("one of each caller"));
+        let (store, written) =
+            (store.clone(), written.next().expect("one list of keys per caller"));
         tokio::spawn(async move { update(&*store, written, time).await })
     })
     .await;
@@ -65,7 +70,7 @@ async fn run(folder: &Path, n_callers: usize, time: Duration) {
     store.close().await;
 }
 
-async fn create(store: &dyn Store, caller: usize, time: Duration) -> (usize, Written) {
+async fn create(store: &dyn Store, caller: usize, time: Duration) -> (usize, WrittenKeys) {
     let (start, mut written) = (Instant::now(), Vec::new());
     while start.elapsed() < time {
         let n = written.len();
@@ -76,7 +81,11 @@ async fn create(store: &dyn Store, caller: usize, time: Duration) -> (usize, Wri
     (written.len(), written)
 }
 
-async fn update(store: &dyn Store, mut written: Written, time: Duration) -> (usize, Written) {
+async fn update(
+    store: &dyn Store,
+    mut written: WrittenKeys,
+    time: Duration,
+) -> (usize, WrittenKeys) {
     let (start, mut n) = (Instant::now(), 0);
     while start.elapsed() < time {
         let i = n % written.len();
@@ -87,25 +96,26 @@ async fn update(store: &dyn Store, mut written: Written, time: Duration) -> (usi
     (n, written)
 }
 
-/// Runs the callers; the rate and the CPU time of each write, as text, and what they wrote.
+/// Runs the callers. Returns the formatted write rate and CPU time per write, and the keys that
+/// each caller wrote.
 async fn measure(
     n_callers: usize,
-    call: impl FnMut(usize) -> tokio::task::JoinHandle<(usize, Written)>,
-) -> (String, Vec<Written>) {
+    call: impl FnMut(usize) -> tokio::task::JoinHandle<(usize, WrittenKeys)>,
+) -> (String, Vec<WrittenKeys>) {
     let (start, cpu_before) = (Instant::now(), cpu_time());
     let callers: Vec<_> = (0..n_callers).map(call).collect();
     let (mut n_writes, mut written) = (0, Vec::new());
     for caller in callers {
-        let (n, of_one) = caller.await.expect("a caller does not panic");
+        let (n, keys) = caller.await.expect("a caller does not panic");
         n_writes += n;
-        written.push(of_one);
+        written.push(keys);
     }
     let rate = n_writes as f64 / start.elapsed().as_secs_f64();
     let each_us = (cpu_time() - cpu_before).as_secs_f64() * 1e6 / n_writes as f64;
     (format!("{rate:9.0}  {each_us:11.1}"), written)
 }
 
-/// The CPU time of a call, in microseconds.
+/// Measures the average CPU time of a call, in microseconds.
 async fn cost(call: impl AsyncFn()) -> f64 {
     const CALLS: u32 = 20_000;
     let before = cpu_time();
@@ -115,7 +125,7 @@ async fn cost(call: impl AsyncFn()) -> f64 {
     (cpu_time() - before).as_secs_f64() * 1e6 / f64::from(CALLS)
 }
 
-/// User and system time of this process.
+/// Returns the user and system time of this process.
 fn cpu_time() -> Duration {
     let spent = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(spent.tv_sec.unsigned_abs(), u32::try_from(spent.tv_nsec).unwrap_or(0))

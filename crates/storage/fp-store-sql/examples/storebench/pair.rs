@@ -1,5 +1,5 @@
-//! How late one process sees what another has committed: from the answer to the writer until the
-//! watcher has the event. The clock is the host's monotonic one.
+//! Measures watch lag between two processes: the time from the acknowledgement of a write until the
+//! other process receives the event. Both use the host's monotonic clock.
 
 use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Write};
@@ -13,12 +13,13 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::store::{open, put};
 
-/// Between two writes of the one that is watched.
+/// The delay between the child's writes.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// Writes until nobody reads what it says: a revision, and when its write was answered.
-pub async fn write(folder: &Path) {
-    let store = open(folder);
+/// The child process. Prints the revision and acknowledgement time of each write until stdout is
+/// closed.
+pub async fn write(dir: &Path) {
+    let store = open(dir);
     let key = Key::from("/registry/core/configmaps/root/default/watched");
     let mut at = put(&*store, &key, Compare::Absent(key.clone())).await;
     loop {
@@ -30,30 +31,30 @@ pub async fn write(folder: &Path) {
     }
 }
 
-pub async fn run(folder: &Path, time: Duration) {
+pub async fn run(dir: &Path, time: Duration) {
     for busy in [false, true] {
-        let folder = tempfile::tempdir_in(folder).expect("a folder");
-        lag(folder.path(), time, busy).await;
+        let dir = tempfile::tempdir_in(dir).expect("a temporary directory");
+        lag(dir.path(), time, busy).await;
     }
 }
 
-/// With `busy` the one that watches writes as fast as it can, too.
-async fn lag(folder: &Path, time: Duration, busy: bool) {
-    let store = open(folder);
-    let program = std::env::current_exe().expect("its own path");
-    let mut child = Command::new(program)
-        .args([folder.as_os_str(), "0".as_ref(), "writer".as_ref()])
+/// Measures the lag. If `busy` is set, the watching process also writes as fast as it can.
+async fn lag(dir: &Path, time: Duration, busy: bool) {
+    let store = open(dir);
+    let binary = std::env::current_exe().expect("the path of this binary");
+    let mut child = Command::new(binary)
+        .args([dir.as_os_str(), "0".as_ref(), "writer".as_ref()])
         .stdout(Stdio::piped())
         .spawn()
         .expect("run the writer");
-    let output = child.stdout.take().expect("it is piped");
-    let answers = std::thread::spawn(move || -> HashMap<i64, i64> {
+    let output = child.stdout.take().expect("stdout is piped");
+    let ack_times = std::thread::spawn(move || -> HashMap<i64, i64> {
         let lines = BufReader::new(output).lines().map_while(Result::ok);
-        let pair = |line: String| {
+        let parse_line = |line: String| {
             let (at, ns) = line.split_once(' ')?;
             Some((at.parse().ok()?, ns.parse().ok()?))
         };
-        lines.filter_map(pair).collect()
+        lines.filter_map(parse_line).collect()
     });
     let writing = busy.then(|| {
         let store = store.clone();
@@ -77,22 +78,23 @@ async fn lag(folder: &Path, time: Duration, busy: bool) {
             seen.extend(batch.events.iter().map(|event| (event.row.revision.0, now)));
         }
     };
-    // It ends with the time.
+    // The loop only ends by timing out.
     let _ = tokio::time::timeout(time, watching).await;
-    child.kill().expect("end the writer");
+    child.kill().expect("kill the writer");
     child.wait().expect("wait for the writer");
-    let answers = answers.join().expect("it reads to the end");
-    let lag = seen.iter().filter_map(|(at, ns)| Some(ns - answers.get(at)?));
+    let ack_times = ack_times.join().expect("join the reader thread");
+    let lag = seen.iter().filter_map(|(at, ns)| Some(ns - ack_times.get(at)?));
     let mut lag: Vec<_> = lag.map(|ns| ns.max(0) as f64 / 1e6).collect();
     lag.sort_by(f64::total_cmp);
     let at = |part: f64| lag[((lag.len() - 1) as f64 * part) as usize];
     let (p50, p99, max) = (at(0.5), at(0.99), at(1.0));
     let n_own = match writing {
-        Some(writing) => writing.await.expect("the writer ends"),
+        Some(writing) => writing.await.expect("join the writer"),
         None => 0,
     };
     println!(
-        "watch lag between two processes: {} events, p50 {p50:.2} ms, p99 {p99:.2} ms, max {max:.2} ms; {n_own} writes beside",
+        "watch lag between two processes: {} events, p50 {p50:.2} ms, p99 {p99:.2} ms, max \
+         {max:.2} ms; {n_own} concurrent writes",
         lag.len()
     );
     store.close().await;

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{Compare, Key, Life, Op, Outcome, Store, Txn};
+use fp_store::{Compare, Key, Lifetime, Op, Outcome, Store, Txn};
 use fp_store_sql::{SqliteStore, Tuning};
 
 pub(crate) const VALUE_BYTES: usize = 1_000;
 
-pub(crate) fn open(folder: &Path) -> Arc<SqliteStore> {
-    open_with(folder, None, Duration::from_secs(600))
+pub(crate) fn open(dir: &Path) -> Arc<SqliteStore> {
+    open_with(dir, None, Duration::from_secs(600))
 }
 
 pub(crate) fn open_with(
-    folder: &Path,
+    dir: &Path,
     compact_interval: Option<Duration>,
     keep: Duration,
 ) -> Arc<SqliteStore> {
@@ -27,12 +27,12 @@ pub(crate) fn open_with(
         compact_keep: keep,
         compact_keep_revisions: 1000,
     };
-    SqliteStore::open(&folder.join("state.db"), tuning).expect("open")
+    SqliteStore::open(&dir.join("state.db"), tuning).expect("open")
 }
 
 pub(crate) async fn put(store: &dyn Store, key: &Key, compare: Compare) -> Revision {
     let value = Bytes::from_static(&[b'v'; VALUE_BYTES]);
-    let ops = vec![Op::Put { key: key.clone(), value, life: Life::Forever }];
+    let ops = vec![Op::Put { key: key.clone(), value, lifetime: Lifetime::Forever }];
     match store.commit(Txn { compares: vec![compare], ops }).await {
         Ok(Outcome::Committed(revisions)) => revisions[0],
         other => panic!("{other:?}"),

@@ -1,9 +1,9 @@
-//! How far all processes have come: one number in a file, because reading it costs less than a
-//! microsecond and asking SQLite several.
+//! Shares the head revision between processes through a file. Reading it takes less than a
+//! microsecond, while querying SQLite takes several.
 //!
-//! The file is 24 bytes, little-endian: the revision, how many processes have ever arrived, and the
-//! two of them combined, so that a read in the midst of a write is known for what it is. It is not
-//! synced: after a crash the next who opens the database writes it anew.
+//! The file contains three little-endian 64-bit numbers: the revision, the number of processes that
+//! have ever joined, and a checksum that detects torn reads. It is never synced, because the next
+//! process to open the database after a crash rewrites it.
 
 use std::fs::File;
 use std::io;
@@ -11,12 +11,12 @@ use std::os::unix::fs::FileExt;
 
 use fp_base::Revision;
 
-use crate::peers::folder::Folder;
-use crate::peers::turn::Turn;
+use crate::peers::dir::PeersDir;
+use crate::peers::write_lock::WriteGuard;
 
 const BYTES: usize = 24;
-const CHECK: u64 = 0x6670_2d68_6561_6421;
-/// A write in the midst of which a read falls takes nanoseconds.
+const CHECKSUM_SEED: u64 = 0x6670_2d68_6561_6421;
+/// The maximum number of attempts when reads are torn. A concurrent write only takes nanoseconds.
 const READS_MAX: usize = 10_000;
 
 pub(crate) struct HeadFile {
@@ -24,64 +24,64 @@ pub(crate) struct HeadFile {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct HeadRecord {
     pub(crate) head: Revision,
-    pub(crate) n_arrivals: u64,
+    pub(crate) n_joins: u64,
 }
 
 impl HeadFile {
-    pub(crate) fn open(folder: &Folder) -> io::Result<Self> {
-        Ok(Self { file: folder.file("head")? })
+    pub(crate) fn open(dir: &PeersDir) -> io::Result<Self> {
+        Ok(Self { file: dir.file("head")? })
     }
 
-    /// Before anybody has written it: zero.
-    pub(crate) fn read(&self) -> io::Result<Told> {
+    /// Reads the file. Returns zeros if it is still empty.
+    pub(crate) fn read(&self) -> io::Result<HeadRecord> {
         for _ in 0..READS_MAX {
             let mut bytes = [0; BYTES];
             let n = self.file.read_at(&mut bytes, 0)?;
             if n == 0 {
-                return Ok(Told { head: Revision::ZERO, n_arrivals: 0 });
+                return Ok(HeadRecord { head: Revision::ZERO, n_joins: 0 });
             }
-            if let Some(told) = decode(bytes) {
-                return Ok(told);
+            if let Some(record) = decode(bytes) {
+                return Ok(record);
             }
             std::hint::spin_loop();
         }
-        Err(io::Error::new(io::ErrorKind::InvalidData, "the file `head` makes no sense"))
+        Err(io::Error::new(io::ErrorKind::InvalidData, "the `head` file is corrupt"))
     }
 
-    /// Tells of a commit.
-    pub(crate) fn advance(&self, held: &Turn, head: Revision) -> io::Result<()> {
-        let told = self.read()?;
-        self.write(held, Told { head, ..told })
+    /// Records the revision of a new commit.
+    pub(crate) fn advance(&self, guard: &WriteGuard, head: Revision) -> io::Result<()> {
+        let record = self.read()?;
+        self.write(guard, HeadRecord { head, ..record })
     }
 
-    pub(crate) fn write(&self, _held: &Turn, told: Told) -> io::Result<()> {
-        self.file.write_all_at(&encode(told), 0)
+    pub(crate) fn write(&self, _guard: &WriteGuard, record: HeadRecord) -> io::Result<()> {
+        self.file.write_all_at(&encode(record), 0)
     }
 }
 
-fn encode(told: Told) -> [u8; BYTES] {
-    let (head, n_arrivals) = (told.head.0.cast_unsigned(), told.n_arrivals);
+fn encode(record: HeadRecord) -> [u8; BYTES] {
+    let (head, n_joins) = (record.head.0.cast_unsigned(), record.n_joins);
     let mut bytes = [0; BYTES];
-    for (place, number) in bytes.chunks_mut(8).zip([head, n_arrivals, check(head, n_arrivals)]) {
-        place.copy_from_slice(&number.to_le_bytes());
+    for (chunk, number) in bytes.chunks_mut(8).zip([head, n_joins, checksum(head, n_joins)]) {
+        chunk.copy_from_slice(&number.to_le_bytes());
     }
     bytes
 }
 
-fn decode(bytes: [u8; BYTES]) -> Option<Told> {
+fn decode(bytes: [u8; BYTES]) -> Option<HeadRecord> {
     let mut numbers = [0; BYTES / 8];
-    for (number, place) in numbers.iter_mut().zip(bytes.chunks(8)) {
-        *number = u64::from_le_bytes(place.try_into().expect("chunks of eight"));
+    for (number, chunk) in numbers.iter_mut().zip(bytes.chunks(8)) {
+        *number = u64::from_le_bytes(chunk.try_into().expect("chunks have 8 bytes"));
     }
-    let [head, n_arrivals, found] = numbers;
-    (found == check(head, n_arrivals))
-        .then_some(Told { head: Revision(head.cast_signed()), n_arrivals })
+    let [head, n_joins, found] = numbers;
+    (found == checksum(head, n_joins))
+        .then_some(HeadRecord { head: Revision(head.cast_signed()), n_joins })
 }
 
-fn check(head: u64, n_arrivals: u64) -> u64 {
-    head.rotate_left(17) ^ n_arrivals.rotate_left(41) ^ CHECK
+fn checksum(head: u64, n_joins: u64) -> u64 {
+    head.rotate_left(17) ^ n_joins.rotate_left(41) ^ CHECKSUM_SEED
 }
 
 #[cfg(test)]
@@ -89,11 +89,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mixture_of_two_is_none() {
-        let told = |head, n_arrivals| Told { head: Revision(head), n_arrivals };
-        let (one, two) = (encode(told(41, 3)), encode(told(42, 3)));
-        assert_eq!(decode(one), Some(told(41, 3)));
-        assert_eq!(decode(encode(told(0, 0))), Some(told(0, 0)));
+    fn detects_torn_reads() {
+        let record = |head, n_joins| HeadRecord { head: Revision(head), n_joins };
+        let (one, two) = (encode(record(41, 3)), encode(record(42, 3)));
+        assert_eq!(decode(one), Some(record(41, 3)));
+        assert_eq!(decode(encode(record(0, 0))), Some(record(0, 0)));
         assert_eq!(decode([0; BYTES]), None);
         for at in [8, 16] {
             let mut mixed = one;

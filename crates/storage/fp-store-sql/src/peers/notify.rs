@@ -1,5 +1,5 @@
-//! A word to the other processes after a commit: a datagram of one byte, which says only that it
-//! is worth looking.
+//! Notifies peers after a commit. A notification is a one-byte datagram that prompts them to check
+//! for new rows.
 
 use std::ffi::{OsStr, OsString};
 use std::hash::{BuildHasher, RandomState};
@@ -8,24 +8,25 @@ use std::net::Shutdown;
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 
-use crate::peers::folder::{Folder, socket_name};
+use crate::peers::dir::{PeersDir, socket_name};
 
-/// The end that speaks.
+/// Sends notifications to all peers.
 pub(crate) struct Notifier {
-    folder: Arc<Folder>,
-    own: Option<OsString>,
-    others: Vec<Other>,
-    /// How many processes had arrived when `others` was read.
-    n_arrivals: Option<u64>,
+    dir: Arc<PeersDir>,
+    own_socket: Option<OsString>,
+    peers: Vec<Peer>,
+    /// The join counter at the time `peers` was last refreshed.
+    n_joins: Option<u64>,
 }
 
-/// Each is spoken to through a socket of its own: what one does not read takes no room from others.
-struct Other {
+/// A peer to notify. Each has its own sending socket, so that a peer that stops reading cannot fill
+/// the others' buffer.
+struct Peer {
     name: OsString,
     socket: UnixDatagram,
 }
 
-impl Other {
+impl Peer {
     fn new(name: OsString) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
         socket.set_nonblocking(true)?;
@@ -34,38 +35,38 @@ impl Other {
 }
 
 impl Notifier {
-    pub(crate) fn new(folder: Arc<Folder>, own: Option<OsString>) -> Self {
-        Self { folder, own, others: Vec::new(), n_arrivals: None }
+    pub(crate) fn new(dir: Arc<PeersDir>, own_socket: Option<OsString>) -> Self {
+        Self { dir, own_socket, peers: Vec::new(), n_joins: None }
     }
 
-    /// Learns who is there, if anybody has arrived since.
-    pub(crate) fn update(&mut self, n_arrivals: u64) {
-        if self.n_arrivals == Some(n_arrivals) {
+    /// Refreshes the list of peers if a process has joined since the last call.
+    pub(crate) fn update(&mut self, n_joins: u64) {
+        if self.n_joins == Some(n_joins) {
             return;
         }
-        let names = self.folder.sockets().into_iter();
-        let others = names.filter(|name| Some(name) != self.own.as_ref()).map(Other::new);
-        // Whoever cannot be told for want of a file descriptor will look.
-        self.others = others.filter_map(Result::ok).collect();
-        self.n_arrivals = Some(n_arrivals);
+        let names = self.dir.sockets().into_iter();
+        let peers = names.filter(|name| Some(name) != self.own_socket.as_ref()).map(Peer::new);
+        // Skip a peer if we are out of file descriptors. It still polls.
+        self.peers = peers.filter_map(Result::ok).collect();
+        self.n_joins = Some(n_joins);
     }
 
-    /// Whether others are there.
-    pub(crate) fn has_others(&self) -> bool {
-        !self.others.is_empty()
+    pub(crate) fn has_peers(&self) -> bool {
+        !self.peers.is_empty()
     }
 
-    /// Whether others can tell us anything.
-    pub(crate) fn is_heard(&self) -> bool {
-        self.own.is_some()
+    /// Returns whether this process can receive notifications.
+    pub(crate) fn has_listener(&self) -> bool {
+        self.own_socket.is_some()
     }
 
-    pub(crate) fn ring(&mut self) {
-        let folder = &self.folder;
-        self.others.retain(|Other { name, socket }| {
-            match socket.send_to(&[0], folder.address(name)) {
+    pub(crate) fn notify(&mut self) {
+        let dir = &self.dir;
+        self.peers.retain(|Peer { name, socket }| {
+            match socket.send_to(&[0], dir.address(name)) {
                 Ok(_) => true,
-                // Whoever has not read the last words will look anyway.
+                // Only drop dead peers. A peer with a full buffer already has notifications
+                // pending.
                 Err(e) => {
                     !matches!(e.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound)
                 }
@@ -73,39 +74,39 @@ impl Notifier {
         });
     }
 
-    /// Forgets those who were killed.
-    pub(crate) fn forget_dead(&mut self) {
-        let folder = &self.folder;
-        self.others.retain(|other| folder.is_alive(&other.name));
+    /// Removes the peers that have exited.
+    pub(crate) fn remove_dead_peers(&mut self) {
+        let dir = &self.dir;
+        self.peers.retain(|peer| dir.is_alive(&peer.name));
     }
 }
 
-/// The end that hears. Its socket is removed with it.
+/// Receives notifications. Dropping it removes the socket file.
 pub(crate) struct Listener {
-    folder: Arc<Folder>,
+    dir: Arc<PeersDir>,
     name: OsString,
     socket: UnixDatagram,
 }
 
 impl Listener {
-    pub(crate) fn bind(folder: Arc<Folder>) -> io::Result<Self> {
+    pub(crate) fn bind(dir: Arc<PeersDir>) -> io::Result<Self> {
         let name = socket_name(RandomState::new().hash_one(0));
-        let socket = UnixDatagram::bind(folder.address(&name))?;
-        Ok(Self { folder, name, socket })
+        let socket = UnixDatagram::bind(dir.address(&name))?;
+        Ok(Self { dir, name, socket })
     }
 
     pub(crate) fn name(&self) -> &OsStr {
         &self.name
     }
 
-    /// Waits for a word; `false` once it is stopped.
-    pub(crate) fn hear(&self) -> bool {
+    /// Waits for a notification. Returns `false` once the listener has stopped.
+    pub(crate) fn recv(&self) -> bool {
         loop {
             match self.socket.recv(&mut [0; 1]) {
                 Ok(n) => return n > 0,
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => {}
                 Err(e) => {
-                    tracing::error!(error = %e, "hear of other processes");
+                    tracing::error!(error = %e, "cannot receive notifications from other processes");
                     return false;
                 }
             }
@@ -114,14 +115,14 @@ impl Listener {
 
     pub(crate) fn stop(&self) {
         if let Err(e) = self.socket.shutdown(Shutdown::Both) {
-            tracing::error!(error = %e, "stop listening to other processes");
+            tracing::error!(error = %e, "cannot shut down the notification socket");
         }
     }
 }
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // Somebody may have tidied up.
-        let _ = std::fs::remove_file(self.folder.path_of(&self.name));
+        // The file may already have been removed.
+        let _ = std::fs::remove_file(self.dir.path_of(&self.name));
     }
 }

@@ -1,6 +1,6 @@
-//! The data source name: a `postgres://` URL as libpq and kine read it.
+//! Parses data source names (`postgres://` URLs) the way libpq and kine do.
 //!
-//! Invariant: the password is shown nowhere.
+//! Invariant: the password is never displayed.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -12,15 +12,15 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 
-use super::tls::{Check, Connector, Identity};
+use super::tls::{Connector, Identity, VerifyMode};
 
-/// The database when the URL names none, as in kine.
+/// The default database name, as in kine.
 const DATABASE: &str = "kubernetes";
-/// A peer that does not answer for so long is gone.
+/// How long the server may be unresponsive before the connection counts as dead.
 const PEER_TIMEOUT: Duration = Duration::from_secs(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// PEM files for TLS when the URL names none: kine's flags.
+/// The PEM files from kine's TLS flags, used if the URL does not specify them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     pub ca: Option<PathBuf>,
@@ -28,53 +28,53 @@ pub struct TlsFiles {
     pub key: Option<PathBuf>,
 }
 
-/// Where the database is, and how to get in.
+/// The address, credentials and TLS settings of a database.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Dsn {
     pub(crate) config: tokio_postgres::Config,
-    check: Check,
+    check: VerifyMode,
     files: TlsFiles,
-    shown: String,
+    redacted: String,
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("{shown}: {what}")]
+#[error("{redacted}: {reason}")]
 pub struct DsnError {
-    shown: String,
-    what: String,
+    redacted: String,
+    reason: String,
 }
 
 impl DsnError {
-    /// What is wrong, without the URL.
-    pub fn what(&self) -> &str {
-        &self.what
+    /// Returns the error message without the URL.
+    pub fn reason(&self) -> &str {
+        &self.reason
     }
 }
 
 impl fmt::Display for Dsn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.shown)
+        f.write_str(&self.redacted)
     }
 }
 
 impl fmt::Debug for Dsn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}", self.shown)
+        write!(f, "{:?}", self.redacted)
     }
 }
 
 impl Dsn {
-    /// Reads a URL. `password` is used when the URL has none (libpq: `PGPASSWORD`).
+    /// Parses a URL. `password` is used if the URL has none, like libpq's `PGPASSWORD`.
     pub fn parse(text: &str, tls: TlsFiles, password: Option<&str>) -> Result<Self, DsnError> {
-        let shown = shown_dsn(text);
-        Self::read(text, tls, password, &shown).map_err(|what| DsnError { shown, what })
+        let redacted = redact_dsn(text);
+        Self::read(text, tls, password, &redacted).map_err(|reason| DsnError { redacted, reason })
     }
 
     fn read(
         text: &str,
         flags: TlsFiles,
         password: Option<&str>,
-        shown: &str,
+        redacted: &str,
     ) -> Result<Self, String> {
         let (base, query) = text.split_once('?').unwrap_or((text, ""));
         let mut files = TlsFiles::default();
@@ -82,8 +82,8 @@ impl Dsn {
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let value = || {
-                let decoded = fp_base::url::percent_decoded(value);
-                decoded.ok_or_else(|| format!("{pair} has a broken % escape"))
+                let decoded = fp_base::url::percent_decode(value);
+                decoded.ok_or_else(|| format!("{pair} has an invalid % escape"))
             };
             match name {
                 "sslmode" => mode = Some(value()?),
@@ -93,7 +93,8 @@ impl Dsn {
                 _ => rest.push(pair),
             }
         }
-        // A flag counts where the URL says nothing, and then everything is checked: kine's rule.
+        // As in kine, flags supply the files that the URL omits, and using one makes `verify-full`
+        // the default.
         let from_flags = (files.ca.is_none() && flags.ca.is_some())
             || (files.certificate.is_none() && flags.certificate.is_some())
             || (files.key.is_none() && flags.key.is_some());
@@ -108,24 +109,24 @@ impl Dsn {
         let mut config: tokio_postgres::Config = url.parse().map_err(|e| error_chain(&e))?;
         let (ssl, check) = ssl_mode(mode.as_deref(), files.ca.is_some())?;
         config.ssl_mode(ssl);
-        if check != Check::Nothing && files.ca.is_none() {
+        if check != VerifyMode::Nothing && files.ca.is_none() {
             let mode = mode.unwrap_or_default();
             return Err(format!("sslmode={mode} needs sslrootcert=<file> or --etcd-cafile"));
         }
         if files.certificate.is_some() != files.key.is_some() {
             return Err("a client certificate needs both sslcert and sslkey".into());
         }
-        complete(&mut config, password);
-        Ok(Self { config, check, files, shown: shown.to_owned() })
+        apply_defaults(&mut config, password);
+        Ok(Self { config, check, files, redacted: redacted.to_owned() })
     }
 
     pub(crate) fn connector(&self) -> Result<Connector, DsnError> {
-        self.try_connector().map_err(|what| DsnError { shown: self.shown.clone(), what })
+        self.try_connector().map_err(|reason| DsnError { redacted: self.redacted.clone(), reason })
     }
 
     fn try_connector(&self) -> Result<Connector, String> {
         let mut roots = RootCertStore::empty();
-        if let Some(path) = self.files.ca.as_ref().filter(|_| self.check != Check::Nothing) {
+        if let Some(path) = self.files.ca.as_ref().filter(|_| self.check != VerifyMode::Nothing) {
             for certificate in certificates(path)? {
                 let added = roots.add(certificate);
                 added.map_err(|e| format!("{}: {e}", path.display()))?;
@@ -143,20 +144,21 @@ impl Dsn {
     }
 }
 
-/// The URL without its password.
-pub fn shown_dsn(text: &str) -> String {
-    fp_base::url::split_password(text).map_or("the data source name".into(), |(shown, _)| shown)
+/// Returns the URL without its password.
+pub fn redact_dsn(text: &str) -> String {
+    fp_base::url::split_password(text)
+        .map_or("the data source name".into(), |(redacted, _)| redacted)
 }
 
-/// What libpq's `sslmode` means; `require` with an authority at hand checks it.
-fn ssl_mode(mode: Option<&str>, has_ca: bool) -> Result<(SslMode, Check), String> {
+/// Interprets libpq's `sslmode`. If a CA is given, `require` behaves like `verify-ca`.
+fn ssl_mode(mode: Option<&str>, has_ca: bool) -> Result<(SslMode, VerifyMode), String> {
     Ok(match mode {
-        Some("disable") => (SslMode::Disable, Check::Nothing),
-        None | Some("prefer" | "allow") => (SslMode::Prefer, Check::Nothing),
-        Some("require") if has_ca => (SslMode::Require, Check::Authority),
-        Some("require") => (SslMode::Require, Check::Nothing),
-        Some("verify-ca") => (SslMode::Require, Check::Authority),
-        Some("verify-full") => (SslMode::Require, Check::Host),
+        Some("disable") => (SslMode::Disable, VerifyMode::Nothing),
+        None | Some("prefer" | "allow") => (SslMode::Prefer, VerifyMode::Nothing),
+        Some("require") if has_ca => (SslMode::Require, VerifyMode::Authority),
+        Some("require") => (SslMode::Require, VerifyMode::Nothing),
+        Some("verify-ca") => (SslMode::Require, VerifyMode::Authority),
+        Some("verify-full") => (SslMode::Require, VerifyMode::Host),
         Some(other) => {
             return Err(format!(
                 "sslmode={other} is not disable, allow, prefer, require, verify-ca or verify-full"
@@ -165,8 +167,8 @@ fn ssl_mode(mode: Option<&str>, has_ca: bool) -> Result<(SslMode, Check), String
     })
 }
 
-fn complete(config: &mut tokio_postgres::Config, password: Option<&str>) {
-    // kine folds the name as an unquoted identifier would be.
+fn apply_defaults(config: &mut tokio_postgres::Config, password: Option<&str>) {
+    // kine lowercases the name, as PostgreSQL does for unquoted identifiers.
     let database = config.get_dbname().unwrap_or(DATABASE).to_lowercase();
     config.dbname(database);
     let has_host = config.get_hosts().iter().any(|host| match host {
@@ -188,14 +190,14 @@ fn complete(config: &mut tokio_postgres::Config, password: Option<&str>) {
         config.connect_timeout(CONNECT_TIMEOUT);
     }
     config.keepalives_idle(PEER_TIMEOUT).tcp_user_timeout(PEER_TIMEOUT);
-    // Of several hosts the one that takes writes.
+    // If there are several hosts, connect to the primary.
     config.target_session_attrs(TargetSessionAttrs::ReadWrite);
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     match read {
-        Ok(chain) if chain.is_empty() => Err(format!("{} holds no certificate", path.display())),
+        Ok(chain) if chain.is_empty() => Err(format!("{} contains no certificate", path.display())),
         Ok(chain) => Ok(chain),
         Err(e) => Err(format!("{}: {e}", path.display())),
     }

@@ -1,52 +1,51 @@
-//! The newest revision that the database has: one query for all who ask at the same time.
+//! Reads the head revision, sharing one query among concurrent callers.
 //!
-//! Invariant: an answer comes from a query that began after the question.
+//! Invariant: each caller gets the result of a query that started after its call.
 
 use fp_base::Revision;
 use fp_store::Error;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-/// How many ask at the same time at most.
-const ASKERS_MAX: usize = 16 << 10;
+/// The maximum number of waiting callers.
+const WAITERS_MAX: usize = 16 << 10;
 
-pub(crate) struct Heads {
+pub(crate) struct HeadReader {
     /// `None` once closed.
-    pub(super) askers: Mutex<Option<Vec<Asker>>>,
-    pub(super) asked: Notify,
+    pub(super) waiters: Mutex<Option<Vec<Waiter>>>,
+    pub(super) requested: Notify,
 }
 
-type Asker = oneshot::Sender<Result<Revision, String>>;
+type Waiter = oneshot::Sender<Result<Revision, String>>;
 
-impl Heads {
+impl HeadReader {
     pub(crate) fn new() -> Self {
-        Self { askers: Mutex::new(Some(Vec::new())), asked: Notify::new() }
+        Self { waiters: Mutex::new(Some(Vec::new())), requested: Notify::new() }
     }
 
     pub(crate) async fn newest(&self) -> Result<Revision, Error> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         {
-            let mut askers = self.askers.lock();
-            let Some(askers) = &mut *askers else { return Err(unknown("it is closed".into())) };
-            if askers.len() >= ASKERS_MAX {
-                return Err(unknown("too many ask for it".into()));
+            let mut waiters = self.waiters.lock();
+            let Some(waiters) = &mut *waiters else {
+                return Err(unavailable("the store is closed".into()));
+            };
+            if waiters.len() >= WAITERS_MAX {
+                return Err(unavailable("too many concurrent requests".into()));
             }
-            askers.push(reply);
+            waiters.push(reply);
         }
-        self.asked.notify_one();
-        // Without an answer the store has been closed.
-        answer.await.unwrap_or_else(|_| Err("it is closed".into())).map_err(unknown)
+        self.requested.notify_one();
+        // The sender is only dropped when the store closes.
+        response.await.unwrap_or_else(|_| Err("the store is closed".into())).map_err(unavailable)
     }
 
-    /// Nobody is answered any more.
+    /// Fails all pending and future requests.
     pub(crate) fn close(&self) {
-        self.askers.lock().take();
+        self.waiters.lock().take();
     }
 }
 
-fn unknown(why: String) -> Error {
-    Error::Unavailable {
-        what: format!("the newest revision cannot be learnt: {why}"),
-        source: None,
-    }
+fn unavailable(why: String) -> Error {
+    Error::Unavailable { reason: format!("cannot read the newest revision: {why}"), source: None }
 }

@@ -1,4 +1,4 @@
-//! Opening the database, and one line for each thing in the way.
+//! Connects to a PostgreSQL database and prepares it. Each failure is reported as a one-line error.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,22 +10,22 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
 use super::dsn::{Dsn, DsnError};
-use super::schema::{self, Unfit};
+use super::schema::{self, SchemaError};
 use super::session::{ConnectError, connect, dial};
 use super::settle;
 use super::sql::{Sql, text};
 use super::tls::Connector;
 
-/// How long a database that does not answer yet is waited for.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
-const CONNECT_PAUSE: Duration = Duration::from_millis(200);
-/// How long transactions of others that have taken an id are waited for.
-const SETTLE_PATIENCE: Duration = Duration::from_secs(30);
-const SETTLE_PAUSE: Duration = Duration::from_millis(10);
-/// A pooler gives a connection to whoever asks next; so often it is asked.
+/// How long to wait for the server to come up.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// How long to wait for other transactions that have allocated an id.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+const SETTLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The number of rounds of the connection pooler check.
 const POOLER_ROUNDS: usize = 3;
 
-/// Why the store did not open, and what to do about it. `dsn` is shown without its password.
+/// An error opening the store, with advice on fixing it. `dsn` never includes the password.
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresError {
     #[error(transparent)]
@@ -33,48 +33,54 @@ pub enum PostgresError {
     #[error("{dsn} cannot be used: {why}")]
     Connect { dsn: String, why: String },
     #[error(
-        "{dsn} is behind a pooler that shares sessions between transactions: name the server itself, or set pool_mode=session"
+        "{dsn} is behind a pooler that shares sessions between transactions: connect to the \
+         server directly, or set pool_mode=session"
     )]
     Pooler { dsn: String },
-    #[error("{dsn} has a kine table of an unknown layout ({what}): use the kine that made it")]
+    #[error(
+        "{dsn} has a kine table with an unknown layout ({what}): use the kine version that \
+         created it"
+    )]
     Schema { dsn: String, what: String },
     #[error(
-        "{dsn}: this user may not set the database up ({why}): grant it CREATE, or make it the owner of the table kine"
+        "{dsn}: this user is not allowed to set up the database ({why}): grant it CREATE, or \
+         make it the owner of the kine table"
     )]
     Permission { dsn: String, why: String },
-    #[error("{dsn}: set up the kine table: {why}")]
+    #[error("{dsn}: cannot set up the kine table: {why}")]
     SetUp { dsn: String, why: String },
-    #[error("{dsn}: a transaction has stood still for {} s with an unused revision in its hands: end the server process {pids}", SETTLE_PATIENCE.as_secs())]
+    #[error("{dsn}: a transaction has held an uncommitted revision for {} s: terminate backend \
+         process {pids}", SETTLE_TIMEOUT.as_secs())]
     Stalled { dsn: String, pids: String },
 }
 
-pub(crate) struct Opened {
+pub(crate) struct OpenDatabase {
     pub(crate) dsn: Arc<Dsn>,
     pub(crate) tls: Connector,
-    /// The sequence that gives the ids.
+    /// The OID of the sequence that generates row ids.
     pub(crate) sequence: u32,
     pub(crate) head: Revision,
     pub(crate) compacted: Revision,
 }
 
-pub(crate) async fn open(dsn: Dsn) -> Result<Opened, PostgresError> {
+pub(crate) async fn open(dsn: Dsn) -> Result<OpenDatabase, PostgresError> {
     let tls = dsn.connector()?;
-    let shown = dsn.to_string();
-    let (client, _drive) = reach(&dsn, &tls).await?;
-    let set_up = |e: tokio_postgres::Error| set_up_error(&shown, &e);
+    let redacted = dsn.to_string();
+    let (client, _driver) = connect_or_create(&dsn, &tls).await?;
+    let set_up = |e: tokio_postgres::Error| set_up_error(&redacted, &e);
     if is_pooled(&dsn, &tls, &client).await? {
-        return Err(PostgresError::Pooler { dsn: shown });
+        return Err(PostgresError::Pooler { dsn: redacted });
     }
     let sequence = schema::prepare(&client).await.map_err(|e| match e {
-        Unfit::Unknown(what) => PostgresError::Schema { dsn: shown.clone(), what },
-        Unfit::Postgres(e) => set_up(e),
+        SchemaError::UnknownLayout(what) => PostgresError::Schema { dsn: redacted.clone(), what },
+        SchemaError::Postgres(e) => set_up(e),
     })?;
-    let (head, compacted) = settled_head(&client, sequence, &shown).await?;
-    Ok(Opened { dsn: Arc::new(dsn), tls, sequence, head, compacted })
+    let (head, compacted) = settled_head(&client, sequence, &redacted).await?;
+    Ok(OpenDatabase { dsn: Arc::new(dsn), tls, sequence, head, compacted })
 }
 
-fn set_up_error(shown: &str, e: &tokio_postgres::Error) -> PostgresError {
-    let (dsn, why) = (shown.to_owned(), error_chain(e));
+fn set_up_error(redacted: &str, e: &tokio_postgres::Error) -> PostgresError {
+    let (dsn, why) = (redacted.to_owned(), error_chain(e));
     match e.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
             PostgresError::Permission { dsn, why }
@@ -83,13 +89,13 @@ fn set_up_error(shown: &str, e: &tokio_postgres::Error) -> PostgresError {
     }
 }
 
-/// Connects; makes the database if it is missing, as kine does; waits a little for a server that
-/// is not up yet, but not for one that says no.
-pub(crate) async fn reach(
+/// Connects and, like kine, creates the database if it is missing. Retries for a while if the
+/// server is not up yet, but not if it rejects us.
+pub(crate) async fn connect_or_create(
     dsn: &Dsn,
     tls: &Connector,
-) -> Result<(Client, crate::postgres::session::Owned), PostgresError> {
-    let give_up = Instant::now() + CONNECT_PATIENCE;
+) -> Result<(Client, crate::postgres::session::OwnedTask), PostgresError> {
+    let deadline = Instant::now() + CONNECT_TIMEOUT;
     loop {
         let error = match connect(dsn, tls, None).await {
             Ok(connected) => return Ok(connected),
@@ -103,45 +109,47 @@ pub(crate) async fn reach(
             create_database(dsn, tls).await?;
             continue;
         }
-        let passes = match &error {
+        let is_transient = match &error {
             ConnectError::Postgres(e) => match &code {
                 Some(code) => *code == SqlState::CANNOT_CONNECT_NOW,
-                None => !is_final(e),
+                None => !is_permanent(e),
             },
             _ => false,
         };
-        if !passes || Instant::now() > give_up {
+        if !is_transient || Instant::now() > deadline {
             return Err(PostgresError::Connect { dsn: dsn.to_string(), why: error.to_string() });
         }
-        sleep(CONNECT_PAUSE).await;
+        sleep(CONNECT_RETRY_DELAY).await;
     }
 }
 
-/// No password, no TLS: the next attempt would end the same way.
-fn is_final(e: &tokio_postgres::Error) -> bool {
+/// Returns whether a retry would fail too, for example because of a missing password or a TLS
+/// error.
+fn is_permanent(e: &tokio_postgres::Error) -> bool {
     let text = error_chain(e);
     !text.contains("error connecting to server") && !text.contains("connection closed")
 }
 
 async fn create_database(dsn: &Dsn, tls: &Connector) -> Result<(), PostgresError> {
     let name = dsn.config.get_dbname().unwrap_or_default().to_owned();
-    let mut beside = dsn.clone();
-    beside.config.dbname("postgres");
-    let shown = dsn.to_string();
-    let refused = |why: String| PostgresError::Connect {
-        dsn: shown.clone(),
-        why: format!("the database {name} does not exist and cannot be made ({why})"),
+    let mut maintenance_dsn = dsn.clone();
+    maintenance_dsn.config.dbname("postgres");
+    let redacted = dsn.to_string();
+    let create_error = |why: String| PostgresError::Connect {
+        dsn: redacted.clone(),
+        why: format!("the database {name} does not exist and cannot be created ({why})"),
     };
-    let (client, _drive) = dial(&beside, tls, None).await.map_err(|e| refused(e.to_string()))?;
-    tracing::info!(name, "making the database");
-    // Names sort by bytes in any case; and the server's own encoding may be another.
+    let (client, _driver) =
+        dial(&maintenance_dsn, tls, None).await.map_err(|e| create_error(e.to_string()))?;
+    tracing::info!(name, "creating the database");
+    // Use byte order and UTF-8, regardless of the server's defaults.
     let create = format!(
         "CREATE DATABASE \"{}\" ENCODING 'UTF8' LC_COLLATE 'C' LC_CTYPE 'C' TEMPLATE template0",
         name.replace('"', "\"\"")
     );
     match client.batch_execute(&create).await {
         Ok(()) => Ok(()),
-        // Another server that starts at the same time was faster.
+        // Another server created it concurrently.
         Err(e)
             if e.code().is_some_and(|code| {
                 [SqlState::DUPLICATE_DATABASE, SqlState::UNIQUE_VIOLATION].contains(code)
@@ -149,34 +157,34 @@ async fn create_database(dsn: &Dsn, tls: &Connector) -> Result<(), PostgresError
         {
             Ok(())
         }
-        Err(e) => Err(refused(error_chain(&e))),
+        Err(e) => Err(create_error(error_chain(&e))),
     }
 }
 
-/// Does something in between hand sessions from one connection to the next? Then what is set for a
-/// session (LISTEN, settings) is another's. A second connection that opens a transaction takes a
-/// shared session away from the first, or is the first's.
+/// Detects a pooler that shares backend sessions between connections, which would break session
+/// state such as LISTEN and settings. Behind such a pooler, a transaction on a second connection
+/// either uses the first connection's backend or forces it onto another.
 async fn is_pooled(dsn: &Dsn, tls: &Connector, one: &Client) -> Result<bool, PostgresError> {
     const PID: &str = "SELECT pg_backend_pid()";
-    let shown = dsn.to_string();
-    let (other, _drive) = connect(dsn, tls, None)
+    let redacted = dsn.to_string();
+    let (other, _driver) = connect(dsn, tls, None)
         .await
-        .map_err(|e| PostgresError::Connect { dsn: shown.clone(), why: e.to_string() })?;
-    let look = async {
+        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), why: e.to_string() })?;
+    let probe = async {
         for _ in 0..POOLER_ROUNDS {
-            // Unprepared: a pooler may not know about prepared statements.
-            let mine = pid(one, PID).await?;
+            // Use simple queries, because a pooler may not support prepared statements.
+            let first_pid = pid(one, PID).await?;
             other.batch_execute("BEGIN").await?;
-            let others = pid(&other, PID).await?;
-            let mine_again = pid(one, PID).await?;
+            let second_pid = pid(&other, PID).await?;
+            let first_pid_again = pid(one, PID).await?;
             other.batch_execute("COMMIT").await?;
-            if mine == others || mine != mine_again {
+            if first_pid == second_pid || first_pid != first_pid_again {
                 return Ok(true);
             }
         }
         Ok(false)
     };
-    look.await.map_err(|e: tokio_postgres::Error| set_up_error(&shown, &e))
+    probe.await.map_err(|e: tokio_postgres::Error| set_up_error(&redacted, &e))
 }
 
 async fn pid(client: &Client, query: &str) -> Result<Option<String>, tokio_postgres::Error> {
@@ -187,34 +195,36 @@ async fn pid(client: &Client, query: &str) -> Result<Option<String>, tokio_postg
     }))
 }
 
-/// The newest revision below which nothing can come any more, and the compact revision.
+/// Reads the head and waits until no transaction can still commit an older revision. Returns the
+/// head and the compact revision.
 pub(crate) async fn settled_head(
     client: &Client,
     sequence: u32,
-    shown: &str,
+    redacted: &str,
 ) -> Result<(Revision, Revision), PostgresError> {
-    let read = |e: tokio_postgres::Error| set_up_error(shown, &e);
-    // Prepared one by one: a database that only kine has served lacks what others of ours name.
+    let read = |e: tokio_postgres::Error| set_up_error(redacted, &e);
+    // Prepare only these statements. The others use side tables, which are missing if only kine has
+    // used the database.
     let head = client.query_one(text(Sql::Head), &[]).await.map_err(read)?.get(0);
     let holders = client.prepare(text(Sql::Holders)).await.map_err(read)?;
-    let give_up = Instant::now() + SETTLE_PATIENCE;
-    let mut suspects: Option<HashSet<settle::Holder>> = None;
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    let mut pending: Option<HashSet<settle::Holder>> = None;
     loop {
         let rows = client.query(&holders, &[&sequence]).await.map_err(read)?;
         let alive = settle::holders(&rows);
-        let left: HashSet<_> = match suspects {
+        let remaining: HashSet<_> = match pending {
             None => alive,
-            Some(suspects) => suspects.intersection(&alive).cloned().collect(),
+            Some(pending) => pending.intersection(&alive).cloned().collect(),
         };
-        if left.is_empty() {
+        if remaining.is_empty() {
             let row = client.query_one(text(Sql::Compacted), &[]).await.map_err(read)?;
             return Ok((Revision(head), Revision(row.get(0))));
         }
-        if Instant::now() > give_up {
-            let pids: Vec<_> = left.iter().map(|holder| holder.pid.to_string()).collect();
-            return Err(PostgresError::Stalled { dsn: shown.into(), pids: pids.join(", ") });
+        if Instant::now() > deadline {
+            let pids: Vec<_> = remaining.iter().map(|holder| holder.pid.to_string()).collect();
+            return Err(PostgresError::Stalled { dsn: redacted.into(), pids: pids.join(", ") });
         }
-        suspects = Some(left);
-        sleep(SETTLE_PAUSE).await;
+        pending = Some(remaining);
+        sleep(SETTLE_POLL_INTERVAL).await;
     }
 }

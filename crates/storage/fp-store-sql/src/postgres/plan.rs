@@ -1,74 +1,76 @@
-//! Deciding a group of transactions: which hold, and which rows they insert. No I/O.
+//! Plans a group of transactions: decides which succeed and which rows they insert. Does no I/O.
 //!
-//! Invariant: each transaction sees the writes of those before it in the group. Rows get their ids
-//! afterwards, so rows of the group name each other by place.
+//! Invariant: each transaction sees the writes of earlier ones in the group. Ids are assigned after
+//! planning, so new rows refer to each other by index.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{Compare, Event, EventKind, Key, LeaseId, LeaseIs, Life, Op, Outcome, Row, Txn};
+use fp_store::{
+    Compare, Event, EventKind, Key, LeaseId, LeaseState, Lifetime, Op, Outcome, Row, Txn,
+};
 
-use crate::record::{Job, LeaseRow, Newest};
+use crate::record::{Job, LeaseRow, NewestRow};
 
-/// The id of a row: of one that is there, or of a row of the group.
+/// The id of an existing row, or the index of a new row in this group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Id {
-    There(i64),
+enum RowRef {
+    Existing(i64),
     New(usize),
 }
 
 #[derive(Clone)]
-struct Live {
-    id: Id,
-    created: Id,
-    life: Life,
+struct LiveRow {
+    id: RowRef,
+    created: RowRef,
+    lifetime: Lifetime,
     value: Bytes,
 }
 
 #[derive(Clone)]
-struct State {
-    last: Id,
-    live: Option<Live>,
+struct KeyState {
+    last: RowRef,
+    live: Option<LiveRow>,
 }
 
 struct NewRow {
     key: Key,
     kind: EventKind,
-    previous_id: Id,
-    created: Id,
-    life: Life,
-    /// Seconds that it lives, by itself or at first by its lease; 0 is for ever.
+    previous_id: RowRef,
+    created: RowRef,
+    lifetime: Lifetime,
+    /// The key's own TTL or that of its lease. Zero means no expiry.
     lease_secs: i64,
     value: Bytes,
     previous: Option<Bytes>,
-    /// The row whose expiry this one ends.
-    ended_expiry: Option<Id>,
+    /// The superseded row whose expiry this write cancels.
+    canceled_expiry: Option<RowRef>,
 }
 
-enum Decided {
+enum Decision {
     Committed(Range<usize>),
-    /// For every compare its key's row, if it has a key and that is live.
-    Failed(Vec<Option<(Key, Live)>>),
+    /// The live row of each compared key, if any.
+    Failed(Vec<Option<(Key, LiveRow)>>),
 }
 
-/// What a group does, before its rows have ids.
+/// The effects of a group, before ids are assigned.
 pub(crate) struct Plan {
     rows: Vec<NewRow>,
-    decided: Vec<Decided>,
-    /// What the group makes of leases: their TTLs, or their ends.
+    decisions: Vec<Decision>,
+    /// Lease changes: the TTL for a grant, or `None` for a revoke.
     leases: BTreeMap<LeaseId, Option<i64>>,
 }
 
-/// What the table has of what a group asks about.
+/// The stored state that a group depends on.
 #[derive(Default)]
-pub(crate) struct Found {
-    /// The newest rows of [`keys`], and of the keys under leases that are revoked.
-    pub(crate) newest: HashMap<String, Newest>,
-    /// Of each of [`ranges`] whether it is unchanged.
+pub(crate) struct StoredState {
+    /// The newest rows of [`keys`], and of the keys attached to revoked leases.
+    pub(crate) newest: HashMap<String, NewestRow>,
+    /// Whether each of the [`ranges`] is unchanged.
     pub(crate) unchanged: Vec<bool>,
-    /// Those of [`leases`] that are there.
+    /// The [`leases`] that exist.
     pub(crate) leases: HashMap<LeaseId, LeaseRow>,
 }
 
@@ -81,31 +83,31 @@ pub(crate) struct Insert {
 }
 
 /// A plan whose rows have ids.
-pub(crate) struct Resolved {
+pub(crate) struct ResolvedPlan {
     pub(crate) inserts: Vec<Insert>,
     pub(crate) outcomes: Vec<Outcome>,
-    /// First and last id of each transaction of several writes.
+    /// The first and last id of each transaction with several writes.
     pub(crate) spans: Vec<(i64, i64)>,
     /// Rows that no longer expire.
-    pub(crate) ended_expiries: Vec<i64>,
+    pub(crate) canceled_expiries: Vec<i64>,
     /// Leases with their TTLs in seconds.
     pub(crate) granted: Vec<(LeaseId, i64)>,
     pub(crate) revoked: Vec<LeaseId>,
 }
 
-/// The keys whose newest rows must be known.
+/// Returns the keys whose newest rows the plan needs.
 pub(crate) fn keys<'t>(txns: impl Iterator<Item = &'t Txn>) -> Vec<&'t str> {
-    let of = |txn: &'t Txn| {
+    let txn_keys = |txn: &'t Txn| {
         let compared = txn.compares.iter().filter_map(Compare::key);
         compared.chain(txn.ops.iter().filter_map(Op::key)).map(|key| &**key)
     };
-    let mut keys: Vec<_> = txns.flat_map(of).collect();
+    let mut keys: Vec<_> = txns.flat_map(txn_keys).collect();
     keys.sort_unstable();
     keys.dedup();
     keys
 }
 
-/// The ranges that must not have been written: from, end, and since when, in order.
+/// Returns `(from, end, since)` for each range compare, in order.
 pub(crate) fn ranges<'t>(
     txns: impl Iterator<Item = &'t Txn>,
 ) -> Vec<(&'t str, Option<&'t str>, i64)> {
@@ -116,17 +118,17 @@ pub(crate) fn ranges<'t>(
     txns.flat_map(|txn| &txn.compares).filter_map(range).collect()
 }
 
-/// The leases that must be known, and of them those whose keys must be.
+/// Returns the leases that the plan must look up, and the revoked leases, whose keys it needs.
 pub(crate) fn leases<'t>(jobs: impl Iterator<Item = Job<'t>>) -> (Vec<LeaseId>, Vec<LeaseId>) {
     let (mut all, mut revoked) = (Vec::new(), Vec::new());
-    for Job { txn, unrenewed } in jobs {
+    for Job { txn, expected_expiry: unrenewed } in jobs {
         all.extend(unrenewed.map(|(id, _)| id));
         all.extend(txn.compares.iter().filter_map(|compare| match compare {
             Compare::Lease(id, _) => Some(*id),
             _ => None,
         }));
         for op in &txn.ops {
-            all.extend(op.needs_lease());
+            all.extend(op.required_lease());
             if let Op::Revoke { lease } = op {
                 revoked.push(*lease);
             }
@@ -136,73 +138,74 @@ pub(crate) fn leases<'t>(jobs: impl Iterator<Item = Job<'t>>) -> (Vec<LeaseId>, 
 }
 
 impl Plan {
-    pub(crate) fn new<'t>(jobs: impl Iterator<Item = Job<'t>>, found: Found) -> Self {
-        let state = |newest: Newest| {
-            let id = Id::There(newest.id);
-            let Newest { created, life, value, deleted, .. } = newest;
-            let live = Live { id, created: Id::There(created.0), life, value };
-            State { last: id, live: (!deleted).then_some(live) }
+    pub(crate) fn new<'t>(jobs: impl Iterator<Item = Job<'t>>, stored: StoredState) -> Self {
+        let state = |newest: NewestRow| {
+            let id = RowRef::Existing(newest.id);
+            let NewestRow { created, lifetime: life, value, deleted, .. } = newest;
+            let live = LiveRow { id, created: RowRef::Existing(created.0), lifetime: life, value };
+            KeyState { last: id, live: (!deleted).then_some(live) }
         };
-        let mut states: HashMap<Key, State> =
-            found.newest.into_iter().map(|(name, newest)| (name.into(), state(newest))).collect();
-        let (rows, decided) = (Vec::new(), Vec::new());
-        let mut plan = Self { rows, decided, leases: BTreeMap::new() };
-        let mut unchanged = found.unchanged.into_iter();
+        let mut states: HashMap<Key, KeyState> =
+            stored.newest.into_iter().map(|(name, newest)| (name.into(), state(newest))).collect();
+        let (rows, decisions) = (Vec::new(), Vec::new());
+        let mut plan = Self { rows, decisions, leases: BTreeMap::new() };
+        let mut unchanged = stored.unchanged.into_iter();
         for job in jobs {
-            let decided = plan.decide(job, &mut states, &mut unchanged, &found.leases);
-            plan.decided.push(decided);
+            let decision = plan.decide(job, &mut states, &mut unchanged, &stored.leases);
+            plan.decisions.push(decision);
         }
         plan
     }
 
     fn decide(
         &mut self,
-        Job { txn, unrenewed }: Job<'_>,
-        states: &mut HashMap<Key, State>,
+        Job { txn, expected_expiry: unrenewed }: Job<'_>,
+        states: &mut HashMap<Key, KeyState>,
         unchanged: &mut impl Iterator<Item = bool>,
         leases: &HashMap<LeaseId, LeaseRow>,
-    ) -> Decided {
+    ) -> Decision {
         let live = |key: &Key| states.get(key).and_then(|state| state.live.as_ref());
         let written = |from: &str, end: Option<&str>| {
             let within = |key: &Key| from <= &**key && end.is_none_or(|end| &**key < end);
-            states.iter().any(|(key, state)| matches!(state.last, Id::New(_)) && within(key))
+            states.iter().any(|(key, state)| matches!(state.last, RowRef::New(_)) && within(key))
         };
         let holds = |compare: &Compare| match compare {
             Compare::Absent(key) => live(key).is_none(),
-            // Nobody outside knows the id of a row of this group.
-            Compare::At(key, at) => live(key).is_some_and(|live| live.id == Id::There(at.0)),
+            // A row from this group never matches, because no caller can know its revision yet.
+            Compare::At(key, at) => live(key).is_some_and(|live| live.id == RowRef::Existing(at.0)),
             Compare::Unchanged { from, end, .. } => {
                 unchanged.next().unwrap_or(false) && !written(from, end.as_deref())
             }
-            Compare::Lease(id, is) => {
-                self.lease_secs(*id, leases).is_some() == (*is == LeaseIs::There)
+            Compare::Lease(id, expected) => {
+                self.lease_secs(*id, leases).is_some() == (*expected == LeaseState::Present)
             }
         };
-        // All of them are looked at, so that each range meets its own answer.
-        let mut holding: Vec<bool> = txn.compares.iter().map(holds).collect();
-        let needed = txn.ops.iter().filter_map(Op::needs_lease);
-        holding.extend(needed.map(|id| self.lease_secs(id, leases).is_some()));
-        holding.extend(unrenewed.map(|(id, end)| {
-            let there = leases.get(&id).is_some_and(|lease| lease.expires_ms == end);
-            there && !self.leases.contains_key(&id)
+        // Evaluate every compare without short-circuiting, so that `unchanged` stays aligned with
+        // the ranges.
+        let mut results: Vec<bool> = txn.compares.iter().map(holds).collect();
+        let needed = txn.ops.iter().filter_map(Op::required_lease);
+        results.extend(needed.map(|id| self.lease_secs(id, leases).is_some()));
+        results.extend(unrenewed.map(|(id, end)| {
+            let matches_stored = leases.get(&id).is_some_and(|lease| lease.expires_ms == end);
+            matches_stored && !self.leases.contains_key(&id)
         }));
-        if holding.contains(&false) {
+        if results.contains(&false) {
             let row = |compare: &Compare| {
                 let key = compare.key()?;
                 Some((key.clone(), live(key)?.clone()))
             };
-            return Decided::Failed(txn.compares.iter().map(row).collect());
+            return Decision::Failed(txn.compares.iter().map(row).collect());
         }
         let start = self.rows.len();
         for op in &txn.ops {
             match op {
-                Op::Put { key, value, life } => {
+                Op::Put { key, value, lifetime: life } => {
                     let lease_secs = match life {
-                        Life::Forever => 0,
-                        Life::Secs(n) => n.get().into(),
-                        Life::Lease(id) => self.lease_secs(*id, leases).unwrap_or(0),
+                        Lifetime::Forever => 0,
+                        Lifetime::Secs(n) => n.get().into(),
+                        Lifetime::Lease(id) => self.lease_secs(*id, leases).unwrap_or(0),
                     };
-                    let put = Put { value: value.clone(), life: *life, lease_secs };
+                    let put = Put { value: value.clone(), lifetime: *life, lease_secs };
                     self.write(key, Some(put), states);
                 }
                 Op::Delete { key } => self.write(key, None, states),
@@ -210,41 +213,44 @@ impl Plan {
                     self.leases.insert(*lease, Some(ttl_secs.get().into()));
                 }
                 Op::Revoke { lease } => {
-                    let is_under = |state: &State| {
-                        state.live.as_ref().is_some_and(|live| live.life == Life::Lease(*lease))
+                    let is_attached = |state: &KeyState| {
+                        state
+                            .live
+                            .as_ref()
+                            .is_some_and(|live| live.lifetime == Lifetime::Lease(*lease))
                     };
-                    let under = states.iter().filter(|(_, state)| is_under(state));
-                    let mut keys: Vec<_> = under.map(|(key, _)| key.clone()).collect();
+                    let attached = states.iter().filter(|(_, state)| is_attached(state));
+                    let mut keys: Vec<_> = attached.map(|(key, _)| key.clone()).collect();
                     keys.sort_unstable();
                     keys.iter().for_each(|key| self.write(key, None, states));
                     self.leases.insert(*lease, None);
                 }
             }
         }
-        Decided::Committed(start..self.rows.len())
+        Decision::Committed(start..self.rows.len())
     }
 
-    /// The TTL of a lease that is there.
+    /// Returns the TTL of a lease, if it exists.
     fn lease_secs(&self, id: LeaseId, leases: &HashMap<LeaseId, LeaseRow>) -> Option<i64> {
         match self.leases.get(&id) {
-            Some(made) => *made,
+            Some(changed) => *changed,
             None => leases.get(&id).map(|lease| lease.ttl_secs),
         }
     }
 
-    fn write(&mut self, key: &Key, put: Option<Put>, states: &mut HashMap<Key, State>) {
+    fn write(&mut self, key: &Key, put: Option<Put>, states: &mut HashMap<Key, KeyState>) {
         let state = states.get(key).cloned();
-        let last = state.as_ref().map_or(Id::There(0), |state| state.last);
+        let last = state.as_ref().map_or(RowRef::Existing(0), |state| state.last);
         let live = state.and_then(|state| state.live);
-        let id = Id::New(self.rows.len());
+        let id = RowRef::New(self.rows.len());
         if let Some(row) = new_row(key, put, last, live, id) {
-            let live = (row.kind != EventKind::Deleted).then(|| Live {
+            let live = (row.kind != EventKind::Deleted).then(|| LiveRow {
                 id,
                 created: row.created,
-                life: row.life,
+                lifetime: row.lifetime,
                 value: row.value.clone(),
             });
-            states.insert(key.clone(), State { last: id, live });
+            states.insert(key.clone(), KeyState { last: id, live });
             self.rows.push(row);
         }
     }
@@ -253,13 +259,13 @@ impl Plan {
         self.rows.len()
     }
 
-    /// Ids for all rows out of the ascending `ids`, those of one transaction consecutive; `None`
-    /// when there are not enough such runs. Ids between runs are left unused.
+    /// Picks an id for each row from the ascending `ids`, skipping ids as needed to give each
+    /// transaction a consecutive run. Returns `None` if there are not enough runs.
     pub(crate) fn assign(&self, ids: &[i64]) -> Option<Vec<i64>> {
         let mut assigned = Vec::with_capacity(self.rows.len());
         let mut rest = ids;
-        for decided in &self.decided {
-            let Decided::Committed(rows) = decided else { continue };
+        for decision in &self.decisions {
+            let Decision::Committed(rows) = decision else { continue };
             let Some(n_more) = rows.len().checked_sub(1) else { continue };
             let run =
                 rest.windows(n_more + 1).position(|run| run[n_more] - run[0] == n_more as i64);
@@ -270,40 +276,42 @@ impl Plan {
         Some(assigned)
     }
 
-    pub(crate) fn resolve(self, ids: &[i64]) -> Resolved {
-        let id = |id: Id| match id {
-            Id::There(id) => id,
-            Id::New(place) => ids[place],
+    pub(crate) fn resolve(self, ids: &[i64]) -> ResolvedPlan {
+        let id = |id: RowRef| match id {
+            RowRef::Existing(id) => id,
+            RowRef::New(index) => ids[index],
         };
-        let outcome = |decided: &Decided| match decided {
-            Decided::Committed(rows) => {
+        let outcome = |decision: &Decision| match decision {
+            Decision::Committed(rows) => {
                 Outcome::Committed(ids[rows.clone()].iter().map(|id| Revision(*id)).collect())
             }
-            Decided::Failed(rows) => {
-                let row = |(key, live): &(Key, Live)| Row {
+            Decision::Failed(rows) => {
+                let row = |(key, live): &(Key, LiveRow)| Row {
                     key: key.clone(),
                     value: live.value.clone(),
                     revision: Revision(id(live.id)),
                     created: Revision(id(live.created)),
-                    life: live.life,
+                    lifetime: live.lifetime,
                 };
-                Outcome::Failed(rows.iter().map(|found| found.as_ref().map(row)).collect())
+                Outcome::Failed(rows.iter().map(|stored| stored.as_ref().map(row)).collect())
             }
         };
-        let outcomes = self.decided.iter().map(outcome).collect();
-        let span = |decided: &Decided| match decided {
-            Decided::Committed(rows) if rows.len() > 1 => {
+        let outcomes = self.decisions.iter().map(outcome).collect();
+        let span = |decision: &Decision| match decision {
+            Decision::Committed(rows) if rows.len() > 1 => {
                 Some((ids[rows.start], ids[rows.end - 1]))
             }
             _ => None,
         };
-        let spans = self.decided.iter().filter_map(span).collect();
-        let ended_expiries = self.rows.iter().filter_map(|row| row.ended_expiry.map(id)).collect();
-        let (made, revoked): (Vec<_>, Vec<_>) =
+        let spans = self.decisions.iter().filter_map(span).collect();
+        let canceled_expiries =
+            self.rows.iter().filter_map(|row| row.canceled_expiry.map(id)).collect();
+        let (changed, revoked): (Vec<_>, Vec<_>) =
             self.leases.into_iter().partition(|(_, ttl_secs)| ttl_secs.is_some());
-        let granted = made.into_iter().filter_map(|(id, ttl_secs)| Some((id, ttl_secs?))).collect();
+        let granted =
+            changed.into_iter().filter_map(|(id, ttl_secs)| Some((id, ttl_secs?))).collect();
         let revoked = revoked.into_iter().map(|(id, _)| id).collect();
-        let insert = |(place, row): (usize, NewRow)| Insert {
+        let insert = |(index, row): (usize, NewRow)| Insert {
             previous_id: id(row.previous_id),
             lease_secs: row.lease_secs,
             event: Event {
@@ -314,51 +322,57 @@ impl Plan {
                 row: Row {
                     key: row.key,
                     value: row.value,
-                    revision: Revision(ids[place]),
+                    revision: Revision(ids[index]),
                     created: Revision(id(row.created)),
-                    life: row.life,
+                    lifetime: row.lifetime,
                 },
                 previous: row.previous,
             },
         };
         let inserts = self.rows.into_iter().enumerate().map(insert).collect();
-        Resolved { inserts, outcomes, spans, ended_expiries, granted, revoked }
+        ResolvedPlan { inserts, outcomes, spans, canceled_expiries, granted, revoked }
     }
 }
 
 struct Put {
     value: Bytes,
-    life: Life,
+    lifetime: Lifetime,
     lease_secs: i64,
 }
 
-/// The row of a put or a delete, which will be `id`; `None` for a delete of what is not there.
-fn new_row(key: &Key, put: Option<Put>, last: Id, live: Option<Live>, id: Id) -> Option<NewRow> {
-    let expires = |live: &&Live| matches!(live.life, Life::Secs(_));
-    let ended_expiry = live.as_ref().filter(expires).map(|live| live.id);
+/// Builds row `id` for a put or a delete. Returns `None` when deleting a missing key.
+fn new_row(
+    key: &Key,
+    put: Option<Put>,
+    last: RowRef,
+    live: Option<LiveRow>,
+    id: RowRef,
+) -> Option<NewRow> {
+    let expires = |live: &&LiveRow| matches!(live.lifetime, Lifetime::Secs(_));
+    let canceled_expiry = live.as_ref().filter(expires).map(|live| live.id);
     let (key, previous_id) = (key.clone(), last);
     let row = match (put, live) {
-        (Some(Put { value, life, lease_secs }), live) => NewRow {
+        (Some(Put { value, lifetime: life, lease_secs }), live) => NewRow {
             key,
             kind: if live.is_some() { EventKind::Updated } else { EventKind::Created },
             previous_id,
             created: live.as_ref().map_or(id, |live| live.created),
-            life,
+            lifetime: life,
             lease_secs,
             value,
             previous: live.map(|live| live.value),
-            ended_expiry,
+            canceled_expiry,
         },
         (None, Some(live)) => NewRow {
             key,
             kind: EventKind::Deleted,
             previous_id,
             created: live.created,
-            life: Life::Forever,
+            lifetime: Lifetime::Forever,
             lease_secs: 0,
             value: live.value.clone(),
             previous: Some(live.value),
-            ended_expiry,
+            canceled_expiry,
         },
         (None, None) => return None,
     };
@@ -373,8 +387,9 @@ mod tests {
 
     use super::*;
 
-    /// A line per transaction: `absent a; at b 7; unchanged a c; put c; put d 60; del e` (60: a
-    /// time to live), and with leases: `there 1; no 1; grant 1 60; under 1 f; revoke 1`.
+    /// Parses a transaction such as `absent a; at b 7; unchanged a c; put c; put d 60; del e`,
+    /// where 60 is a TTL. The lease commands are `there 1` (exists), `no 1` (is absent), `grant 1
+    /// 60`, `under 1 f` (put with lease) and `revoke 1`.
     fn txn(line: &str) -> Txn {
         let mut txn = Txn::default();
         for part in line.split("; ") {
@@ -390,19 +405,19 @@ mod tests {
                 }),
                 "at" => txn.compares.push(Compare::At(key(), Revision(number(2)))),
                 "put" => {
-                    let life = Life::secs(u32::try_from(number(2)).expect("a time"));
+                    let lifetime = Lifetime::secs(u32::try_from(number(2)).expect("a TTL"));
                     let value = Bytes::from(part.to_owned());
-                    txn.ops.push(Op::Put { key: key(), value, life });
+                    txn.ops.push(Op::Put { key: key(), value, lifetime });
                 }
                 "under" => {
-                    let (key, life) = (Key::from(words[2]), Life::Lease(number(1)));
-                    txn.ops.push(Op::Put { key, value: Bytes::from(part.to_owned()), life });
+                    let (key, lifetime) = (Key::from(words[2]), Lifetime::Lease(number(1)));
+                    txn.ops.push(Op::Put { key, value: Bytes::from(part.to_owned()), lifetime });
                 }
-                "there" => txn.compares.push(Compare::Lease(number(1), LeaseIs::There)),
-                "no" => txn.compares.push(Compare::Lease(number(1), LeaseIs::Absent)),
+                "there" => txn.compares.push(Compare::Lease(number(1), LeaseState::Present)),
+                "no" => txn.compares.push(Compare::Lease(number(1), LeaseState::Absent)),
                 "grant" => {
                     let ttl_secs = u32::try_from(number(2)).ok().and_then(NonZeroU32::new);
-                    let ttl_secs = ttl_secs.expect("a time");
+                    let ttl_secs = ttl_secs.expect("a TTL");
                     txn.ops.push(Op::Grant { lease: number(1), ttl_secs });
                 }
                 "revoke" => txn.ops.push(Op::Revoke { lease: number(1) }),
@@ -412,48 +427,51 @@ mod tests {
         txn
     }
 
-    /// `a` is live at 7 for 60 seconds, `d` was deleted at 8, `h` is live at 9 under lease 5;
-    /// ranges from `m` on have changed.
+    /// Checks a plan against this state: `a` was written at 7 with a TTL of 60 s, `d` was deleted
+    /// at 8, and `h` was written at 9 with lease 5. Ranges that start at or after `m` have changed.
     fn check(lines: &[&str], ids: &[i64], expect: Expect) {
         check_jobs(lines, &vec![None; lines.len()], ids, expect);
     }
 
     fn check_jobs(
         lines: &[&str],
-        unrenewed: &[Option<(LeaseId, i64)>],
+        expected_expiry: &[Option<(LeaseId, i64)>],
         ids: &[i64],
         expect: Expect,
     ) {
         let txns: Vec<_> = lines.iter().map(|line| txn(line)).collect();
-        let there = |id, deleted, life| Newest {
+        let stored_row = |id, deleted, lifetime| NewestRow {
             id,
             deleted,
             created: Revision(5),
-            life,
+            lifetime,
             value: "there".into(),
         };
         let newest = HashMap::from([
-            ("a".into(), there(7, false, Life::secs(60))),
-            ("d".into(), there(8, true, Life::secs(60))),
-            ("h".into(), there(9, false, Life::Lease(5))),
+            ("a".into(), stored_row(7, false, Lifetime::secs(60))),
+            ("d".into(), stored_row(8, true, Lifetime::secs(60))),
+            ("h".into(), stored_row(9, false, Lifetime::Lease(5))),
         ]);
         let unchanged = ranges(txns.iter()).iter().map(|(from, ..)| *from < "m").collect();
         let leases = HashMap::from([(5, LeaseRow { ttl_secs: 30, expires_ms: 1000 })]);
-        let found = Found { newest, unchanged, leases };
-        let jobs = txns.iter().zip(unrenewed).map(|(txn, end)| Job { txn, unrenewed: *end });
-        let plan = Plan::new(jobs, found);
-        let Some(ids) = plan.assign(ids) else { return expect.assert_eq("no such runs\n") };
+        let stored = StoredState { newest, unchanged, leases };
+        let jobs =
+            txns.iter().zip(expected_expiry).map(|(txn, end)| Job { txn, expected_expiry: *end });
+        let plan = Plan::new(jobs, stored);
+        let Some(ids) = plan.assign(ids) else {
+            return expect.assert_eq("not enough consecutive ids\n");
+        };
         let resolved = plan.resolve(&ids);
         let mut text = String::new();
         for Insert { event, previous_id, lease_secs } in &resolved.inserts {
-            let Row { key, revision, created, life, .. } = &event.row;
+            let Row { key, revision, created, lifetime: life, .. } = &event.row;
             let kind = event.kind;
             text += &format!(
                 "{kind:?} {key} {created}..{revision} after {previous_id} lease {lease_secs}"
             );
             text += &match life {
-                Life::Lease(id) => format!(" of {id}\n"),
-                Life::Forever | Life::Secs(_) => "\n".to_owned(),
+                Lifetime::Lease(id) => format!(" of {id}\n"),
+                Lifetime::Forever | Lifetime::Secs(_) => "\n".to_owned(),
             };
         }
         for outcome in &resolved.outcomes {
@@ -465,7 +483,7 @@ mod tests {
                 }
             };
         }
-        text += &format!("spans {:?} ended {:?}\n", resolved.spans, resolved.ended_expiries);
+        text += &format!("spans {:?} ended {:?}\n", resolved.spans, resolved.canceled_expiries);
         if !resolved.granted.is_empty() || !resolved.revoked.is_empty() {
             text += &format!("granted {:?} revoked {:?}\n", resolved.granted, resolved.revoked);
         }
@@ -498,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_was_deleted_begins_anew() {
+    fn deleted_key_can_be_recreated() {
         check(
             &["absent d; put d 60", "put d", "del d; put d"],
             &[20, 21, 22, 23],
@@ -540,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn leases_end_with_their_keys() {
+    fn revoking_lease_deletes_its_keys() {
         check(
             &[
                 "no 6; grant 6 20",
@@ -571,9 +589,9 @@ mod tests {
         );
     }
 
-    /// A lease whose time has come ends only if nobody has granted it anew.
+    /// A lease that is due only expires if it has not been renewed.
     #[test]
-    fn a_lease_that_was_kept_alive_does_not_end() {
+    fn renewed_lease_does_not_expire() {
         let end = [None, Some((5, 1000))];
         check_jobs(
             &["put z", "revoke 5"],
@@ -612,7 +630,7 @@ mod tests {
         );
     }
 
-    /// Ids that another program took in between split no transaction.
+    /// A transaction gets consecutive ids even if another process allocates ids concurrently.
     #[test]
     fn a_transaction_has_consecutive_ids() {
         check(
@@ -629,6 +647,6 @@ mod tests {
                 spans [(33, 34)] ended []
             "#]],
         );
-        check(&["put x", "put y; put z"], &[30, 31, 33], expect![["no such runs\n"]]);
+        check(&["put x", "put y; put z"], &[30, 31, 33], expect![["not enough consecutive ids\n"]]);
     }
 }

@@ -1,8 +1,9 @@
-//! kine's table as kine makes it (`pkg/drivers/pgsql/pgsql.go`), the two of its indexes that we
-//! use, and our side tables.
+//! Creates and checks the schema: kine's table (`pkg/drivers/pgsql/pgsql.go`), the two kine indexes
+//! that we use, and our side tables.
 //!
-//! Invariant: a table that is not kine's is refused before anything is changed. Starts at the same
-//! time, of ours or of kine's, all come up.
+//! Invariants:
+//! - A table with an unknown layout is rejected before anything is changed.
+//! - Setup succeeds even if other Ferroplane or kine servers start at the same time.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use fp_base::error_chain;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use super::session::is_refusal;
+use super::session::is_rejection;
 
 const COLUMNS: [&str; 9] = [
     "id",
@@ -37,7 +38,8 @@ CREATE TABLE IF NOT EXISTS kine (
     old_value bytea
 )";
 
-/// Every index costs each write; those dropped here kine makes again when it starts.
+/// Every index slows down writes, so we drop the ones we do not use. kine recreates them when it
+/// starts.
 const INDEXES: &str = "
 CREATE UNIQUE INDEX IF NOT EXISTS kine_name_prev_revision_uindex ON kine (name, prev_revision);
 CREATE INDEX IF NOT EXISTS kine_list_query_index ON kine (name, id DESC, deleted);
@@ -47,9 +49,7 @@ DROP INDEX IF EXISTS kine_id_deleted_index;
 DROP INDEX IF EXISTS kine_prev_revision_index;
 ";
 
-/// As beside SQLite: when the row `id` expires, in milliseconds since 1970; leases and when they
-/// end, and the lease that the row `id` is under; the first and last id of each transaction of
-/// several writes; numbers by name.
+/// The same side tables as on SQLite. They are described in `crate::schema`.
 const SIDE_TABLES: &str = "
 CREATE TABLE IF NOT EXISTS fp_expiry (id BIGINT PRIMARY KEY, expires_ms BIGINT NOT NULL);
 CREATE TABLE IF NOT EXISTS fp_lease (id BIGINT PRIMARY KEY, ttl_secs BIGINT NOT NULL, expires_ms BIGINT NOT NULL);
@@ -59,15 +59,16 @@ CREATE TABLE IF NOT EXISTS fp_span (first BIGINT PRIMARY KEY, last BIGINT NOT NU
 CREATE TABLE IF NOT EXISTS fp_meta (name TEXT PRIMARY KEY, value BIGINT NOT NULL);
 ";
 
-/// kine's migrations 1 and 2 (`schemaMigrations`), which it runs when KINE_SCHEMA_MIGRATION says
-/// so.
+/// kine's migrations 1 and 2 (`schemaMigrations`), which it runs if `KINE_SCHEMA_MIGRATION` enables
+/// them.
 const WIDER_IDS: &str = "
 ALTER TABLE kine ALTER COLUMN id SET DATA TYPE BIGINT,
     ALTER COLUMN create_revision SET DATA TYPE BIGINT, ALTER COLUMN prev_revision SET DATA TYPE BIGINT";
 const BYTE_ORDER: &str = "
 ALTER TABLE kine ALTER COLUMN name SET DATA TYPE TEXT COLLATE \"C\" USING name::TEXT COLLATE \"C\"";
 
-/// One compact row; of several (an old bug of kine's) the furthest counts.
+/// Ensures that there is exactly one compact row. An old kine bug could create several, in which
+/// case the highest revision wins.
 const COMPACT_ROW: &str = "
 DELETE FROM kine WHERE name = 'compact_rev_key' AND id <> (SELECT id FROM kine
     WHERE name = 'compact_rev_key' ORDER BY prev_revision DESC, id DESC LIMIT 1);
@@ -76,30 +77,30 @@ INSERT INTO kine (name, created, deleted, create_revision, prev_revision, lease,
     WHERE NOT EXISTS (SELECT FROM kine WHERE name = 'compact_rev_key')";
 
 const LOCK: &str = "SELECT pg_advisory_xact_lock(5063266103265853)";
-/// How often the set-up is tried while others set up too.
+/// The maximum number of setup attempts when racing with other servers.
 const TRIES_MAX: usize = 50;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-pub(crate) enum Unfit {
-    /// kine's table is not as we know it; how it differs.
-    Unknown(String),
+pub(crate) enum SchemaError {
+    /// The kine table has an unknown layout. The message describes the difference.
+    UnknownLayout(String),
     Postgres(tokio_postgres::Error),
 }
 
-impl From<tokio_postgres::Error> for Unfit {
+impl From<tokio_postgres::Error> for SchemaError {
     fn from(e: tokio_postgres::Error) -> Self {
         Self::Postgres(e)
     }
 }
 
-/// Makes table, indexes, side tables and compact row where they are not as they should be. Returns
-/// the sequence that gives the ids.
-pub(crate) async fn prepare(client: &Client) -> Result<u32, Unfit> {
+/// Creates or updates the table, indexes, side tables and compact row. Returns the OID of the id
+/// sequence.
+pub(crate) async fn prepare(client: &Client) -> Result<u32, SchemaError> {
     for _ in 1..TRIES_MAX {
         match prepare_once(client).await {
-            Err(Unfit::Postgres(e)) if is_race(&e) => {
-                tracing::info!(error = %error_chain(&e), "another server sets the database up too");
-                tokio::time::sleep(RETRY_PAUSE).await;
+            Err(SchemaError::Postgres(e)) if is_race(&e) => {
+                tracing::info!(error = %error_chain(&e), "another server is setting up the database, retrying");
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             result => return result,
         }
@@ -107,7 +108,8 @@ pub(crate) async fn prepare(client: &Client) -> Result<u32, Unfit> {
     prepare_once(client).await
 }
 
-/// What two set-ups at the same time meet: `IF NOT EXISTS` looks before it locks.
+/// Returns whether a concurrent setup could have caused the error. `IF NOT EXISTS` is racy because
+/// it checks before it locks.
 fn is_race(e: &tokio_postgres::Error) -> bool {
     let races = [
         SqlState::UNIQUE_VIOLATION,
@@ -118,20 +120,20 @@ fn is_race(e: &tokio_postgres::Error) -> bool {
         SqlState::LOCK_NOT_AVAILABLE,
         SqlState::INTERNAL_ERROR,
     ];
-    is_refusal(e) && e.code().is_some_and(|code| races.contains(code))
+    is_rejection(e) && e.code().is_some_and(|code| races.contains(code))
 }
 
-async fn prepare_once(client: &Client) -> Result<u32, Unfit> {
+async fn prepare_once(client: &Client) -> Result<u32, SchemaError> {
     client.batch_execute("BEGIN").await?;
-    let done = in_transaction(client).await;
-    let end = if done.is_ok() { "COMMIT" } else { "ROLLBACK" };
+    let result = in_transaction(client).await;
+    let end = if result.is_ok() { "COMMIT" } else { "ROLLBACK" };
     let ended = client.batch_execute(end).await;
-    let sequence = done?;
+    let sequence = result?;
     ended?;
     Ok(sequence)
 }
 
-async fn in_transaction(client: &Client) -> Result<u32, Unfit> {
+async fn in_transaction(client: &Client) -> Result<u32, SchemaError> {
     client.query(LOCK, &[]).await?;
     check_table(client).await?;
     client.batch_execute(TABLE).await?;
@@ -142,8 +144,8 @@ async fn in_transaction(client: &Client) -> Result<u32, Unfit> {
     Ok(sequence)
 }
 
-/// Is the table kine's, or absent? An older one of kine's is brought up to date.
-async fn check_table(client: &Client) -> Result<(), Unfit> {
+/// Checks that the table, if it exists, has kine's layout. Migrates older kine layouts.
+async fn check_table(client: &Client) -> Result<(), SchemaError> {
     let columns = "SELECT attname::text, format_type(atttypid, atttypmod), coalesce(collname, '')::text, \
                    coalesce(datcollate, '')::text \
                    FROM pg_attribute LEFT JOIN pg_collation ON pg_collation.oid = attcollation, \
@@ -166,16 +168,16 @@ async fn check_table(client: &Client) -> Result<(), Unfit> {
         && [7, 8].iter().all(|i| column(*i) == "bytea");
     if !names_match || !kinds_match {
         let columns: Vec<_> = found.iter().map(|(name, kind)| format!("{name} {kind}")).collect();
-        return Err(Unfit::Unknown(format!("its columns are {}", columns.join(", "))));
+        return Err(SchemaError::UnknownLayout(format!("its columns are {}", columns.join(", "))));
     }
     if [0, 4, 5].iter().any(|i| column(*i) == "integer") {
         tracing::warn!("the kine table has 32-bit ids: widening them as kine's own migration does");
         client.batch_execute(WIDER_IDS).await?;
     }
     let (collation, default): (String, String) = (rows[1].get(2), rows[1].get(3));
-    let in_bytes = ["C", "POSIX"];
+    let bytewise = ["C", "POSIX"];
     let sorts_by_bytes =
-        in_bytes.contains(&&*collation) || collation == "default" && in_bytes.contains(&&*default);
+        bytewise.contains(&&*collation) || collation == "default" && bytewise.contains(&&*default);
     if column(1) != "text" || !sorts_by_bytes {
         let kind = column(1);
         tracing::warn!(
@@ -188,20 +190,21 @@ async fn check_table(client: &Client) -> Result<(), Unfit> {
     Ok(())
 }
 
-/// Ids come one by one from a sequence that is ahead of every row.
-async fn check_sequence(client: &Client) -> Result<u32, Unfit> {
+/// Checks that the id sequence advances one id at a time, and moves it past all existing rows.
+/// Returns its OID.
+async fn check_sequence(client: &Client) -> Result<u32, SchemaError> {
     let find = "SELECT pg_get_serial_sequence('kine', 'id')::regclass::oid";
     let Some(sequence) = client.query_one(find, &[]).await?.get::<_, Option<u32>>(0) else {
-        return Err(Unfit::Unknown("its id has no sequence".into()));
+        return Err(SchemaError::UnknownLayout("its id has no sequence".into()));
     };
-    let about = "SELECT seqincrement, seqcache, seqcycle, format_type(seqtypid, NULL), \
+    let query = "SELECT seqincrement, seqcache, seqcycle, format_type(seqtypid, NULL), \
                  (SELECT coalesce(max(id), 0) FROM kine), seqrelid::regclass::text \
                  FROM pg_sequence WHERE seqrelid = $1";
-    let row = client.query_one(about, &[&sequence]).await?;
+    let row = client.query_one(query, &[&sequence]).await?;
     let (step, cache, cycles): (i64, i64, bool) = (row.get(0), row.get(1), row.get(2));
     if (step, cache, cycles) != (1, 1, false) {
-        let what = format!("its sequence has INCREMENT {step}, CACHE {cache}, CYCLE {cycles}");
-        return Err(Unfit::Unknown(what));
+        let reason = format!("its sequence has INCREMENT {step}, CACHE {cache}, CYCLE {cycles}");
+        return Err(SchemaError::UnknownLayout(reason));
     }
     let name: String = row.get(5);
     if row.get::<_, &str>(3) != "bigint" {
@@ -212,7 +215,7 @@ async fn check_sequence(client: &Client) -> Result<u32, Unfit> {
     let next = format!("SELECT last_value FROM {name}");
     let last: i64 = client.query_one(&next, &[]).await?.get(0);
     if last < highest {
-        tracing::warn!(last, highest, "the kine table's sequence is behind its rows: moving it on");
+        tracing::warn!(last, highest, "the kine table's sequence is behind its rows: advancing it");
         client.query("SELECT setval($1::oid::regclass, $2)", &[&sequence, &highest]).await?;
     }
     Ok(sequence)

@@ -1,7 +1,7 @@
-//! Connections: made, checked and kept.
+//! Opens and validates PostgreSQL connections, and reconnects when they fail.
 //!
-//! Invariant: a session that is handed out is to a server that takes writes, is not a standby, and
-//! acknowledges a commit only when it is durable.
+//! Invariant: every session is connected to a writable primary that only acknowledges durable
+//! commits.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -19,48 +19,48 @@ use super::dsn::Dsn;
 use super::sql::{Sql, Statements};
 use super::tls::Connector;
 
-/// After a failed attempt the next one is so much later, twice as much each time ...
+/// The initial delay after a failed connection attempt. It doubles with each failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// ... up to this.
 const BACKOFF_MAX: Duration = Duration::from_millis(400);
-/// Connecting and checking together take no longer.
+/// The timeout for connecting to and validating a server.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// As `server_version_num` has it: 12.
+/// PostgreSQL 12, in the format of `server_version_num`.
 const VERSION_MIN: u32 = 120_000;
 
-/// A transaction of ours that stands still holds up every other writer, so the server ends it.
+/// Session settings. A stalled transaction would block all other writers, so the server must time
+/// it out.
 const SETTINGS: &str = "SET idle_in_transaction_session_timeout = '10s'; \
      SET lock_timeout = '10s'; SET statement_timeout = '60s'; SET jit = off; \
      SET default_transaction_isolation = 'read committed'";
 
-/// Why a server is not used.
+/// The reason why a server cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
     #[error("{}", error_chain(.0))]
     Postgres(#[from] tokio_postgres::Error),
-    #[error("it is a standby or read-only: name the primary")]
+    #[error("it is a standby or read-only: connect to the primary")]
     Standby,
     #[error("its encoding is {0}, not UTF8")]
     Encoding(String),
-    #[error("it is CockroachDB, which lacks the locks that order the writes")]
+    #[error("it is CockroachDB, which lacks the locks needed to order writes")]
     Cockroach,
     #[error("its version {0} is not 12 or newer")]
     Version(String),
-    #[error("it has not answered in {} s", SETUP_TIMEOUT.as_secs())]
-    Silent,
+    #[error("no response within {} s", SETUP_TIMEOUT.as_secs())]
+    Timeout,
 }
 
-/// A task that ends with its owner.
-pub(crate) struct Owned(JoinHandle<()>);
+/// A task that is aborted when this handle is dropped.
+pub(crate) struct OwnedTask(JoinHandle<()>);
 
-impl Owned {
+impl OwnedTask {
     pub(crate) fn spawn(task: impl Future<Output = ()> + Send + 'static) -> Self {
         Self(tokio::spawn(task))
     }
 
-    pub(crate) async fn ended(&mut self) {
-        // A task that panicked has ended too; the panic is in the log.
+    pub(crate) async fn join(&mut self) {
+        // If the task panicked, the panic has already been logged.
         let _ = (&mut self.0).await;
     }
 
@@ -69,7 +69,7 @@ impl Owned {
     }
 }
 
-impl Drop for Owned {
+impl Drop for OwnedTask {
     fn drop(&mut self) {
         self.stop();
     }
@@ -77,35 +77,35 @@ impl Drop for Owned {
 
 pub(crate) type OnNotification = Arc<dyn Fn(&Notification) + Send + Sync>;
 
-/// A checked connection, and the task that drives it.
+/// Connects and validates the server. Returns the client and the task that drives its connection.
 pub(crate) async fn connect(
     dsn: &Dsn,
     tls: &Connector,
     on_notification: Option<OnNotification>,
-) -> Result<(Client, Owned), ConnectError> {
+) -> Result<(Client, OwnedTask), ConnectError> {
     let setup = async {
-        let (client, drive) = dial(dsn, tls, on_notification).await?;
+        let (client, driver) = dial(dsn, tls, on_notification).await?;
         set_up(&client).await?;
-        Ok((client, drive))
+        Ok((client, driver))
     };
-    timeout(SETUP_TIMEOUT, setup).await.unwrap_or(Err(ConnectError::Silent))
+    timeout(SETUP_TIMEOUT, setup).await.unwrap_or(Err(ConnectError::Timeout))
 }
 
-/// A connection as it comes.
+/// Connects without validating the server or applying settings.
 pub(crate) async fn dial(
     dsn: &Dsn,
     tls: &Connector,
     on_notification: Option<OnNotification>,
-) -> Result<(Client, Owned), ConnectError> {
+) -> Result<(Client, OwnedTask), ConnectError> {
     let connected = dsn.config.connect(tls.clone()).await;
-    let (client, mut connection) = connected.map_err(|e| match takes_no_writes(&e) {
+    let (client, mut connection) = connected.map_err(|e| match is_read_only_error(&e) {
         true => ConnectError::Standby,
         false => e.into(),
     })?;
-    let drive = Owned::spawn(async move {
+    let driver = OwnedTask::spawn(async move {
         while let Some(Ok(message)) = poll_fn(|cx| connection.poll_message(cx)).await {
             match (message, &on_notification) {
-                (AsyncMessage::Notification(n), Some(hear)) => hear(&n),
+                (AsyncMessage::Notification(n), Some(handle)) => handle(&n),
                 (AsyncMessage::Notice(n), _) => {
                     tracing::debug!(notice = %n.message(), "PostgreSQL");
                 }
@@ -113,49 +113,52 @@ pub(crate) async fn dial(
             }
         }
     });
-    Ok((client, drive))
+    Ok((client, driver))
 }
 
-/// The driver looks at this itself while it looks for the primary.
-fn takes_no_writes(e: &tokio_postgres::Error) -> bool {
+/// Recognizes the error that the driver returns when it finds no primary.
+fn is_read_only_error(e: &tokio_postgres::Error) -> bool {
     error_chain(e).contains("does not allow writes")
 }
 
 async fn set_up(client: &Client) -> Result<(), ConnectError> {
-    let about = "SELECT pg_is_in_recovery(), current_setting('server_encoding'), \
+    let query = "SELECT pg_is_in_recovery(), current_setting('server_encoding'), \
                  current_setting('synchronous_commit'), current_setting('fsync'), \
                  current_setting('server_version_num'), version()";
-    // Unprepared: in front of a pooler, which is found out later, that would fail without a reason.
-    let answer = client.simple_query(about).await?;
-    let row = answer.iter().find_map(|message| match message {
+    // Use a simple query. We have not checked for a pooler yet, and a prepared statement could fail
+    // there with an unhelpful error.
+    let messages = client.simple_query(query).await?;
+    let row = messages.iter().find_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some(row),
         _ => None,
     });
-    let about = |column| row.and_then(|row| row.get(column)).unwrap_or_default();
-    if about(5).to_lowercase().contains("cockroachdb") {
+    let info = |column| row.and_then(|row| row.get(column)).unwrap_or_default();
+    if info(5).to_lowercase().contains("cockroachdb") {
         return Err(ConnectError::Cockroach);
     }
-    match about(4).parse() {
+    match info(4).parse() {
         Ok(VERSION_MIN..) => {}
-        _ => return Err(ConnectError::Version(about(4).to_owned())),
+        _ => return Err(ConnectError::Version(info(4).to_owned())),
     }
-    if about(0) == "t" {
+    if info(0) == "t" {
         return Err(ConnectError::Standby);
     }
-    if about(1) != "UTF8" {
-        return Err(ConnectError::Encoding(about(1).to_owned()));
+    if info(1) != "UTF8" {
+        return Err(ConnectError::Encoding(info(1).to_owned()));
     }
-    if about(3) != "on" {
-        tracing::warn!("PostgreSQL runs with fsync=off: a power loss takes acknowledged writes");
+    if info(3) != "on" {
+        tracing::warn!(
+            "PostgreSQL runs with fsync=off: a power failure can lose acknowledged writes"
+        );
     }
     client.batch_execute(SETTINGS).await?;
-    if about(2) == "off" {
+    if info(2) == "off" {
         client.batch_execute("SET synchronous_commit = on").await?;
     }
     Ok(())
 }
 
-/// A connection with its statements.
+/// A connection with its prepared statements.
 pub(crate) struct Session {
     pub(crate) client: Client,
     statements: Statements,
@@ -167,48 +170,48 @@ impl Session {
     }
 }
 
-/// A connection that is made again whenever it is lost.
-pub(crate) struct Link {
+/// A connection that reconnects automatically.
+pub(crate) struct ManagedConnection {
     sessions: watch::Receiver<Option<Arc<Session>>>,
     broken: Arc<Notify>,
-    task: Owned,
+    task: OwnedTask,
 }
 
-pub(crate) struct Purpose {
+pub(crate) struct ConnectionPurpose {
     pub(crate) name: &'static str,
-    /// Said in each new session.
-    pub(crate) opening: String,
+    /// SQL to run at the start of each session.
+    pub(crate) init_sql: String,
     pub(crate) on_notification: Option<OnNotification>,
-    /// Called with each new session.
+    /// Called after each new session is established.
     pub(crate) on_session: Arc<dyn Fn() + Send + Sync>,
 }
 
-impl Link {
-    pub(crate) fn open(dsn: Arc<Dsn>, tls: Connector, purpose: Purpose) -> Self {
+impl ManagedConnection {
+    pub(crate) fn open(dsn: Arc<Dsn>, tls: Connector, purpose: ConnectionPurpose) -> Self {
         let (sender, sessions) = watch::channel(None);
         let broken = Arc::new(Notify::new());
-        let task = Owned::spawn(keep(dsn, tls, purpose, sender, broken.clone()));
+        let task = OwnedTask::spawn(maintain(dsn, tls, purpose, sender, broken.clone()));
         Self { sessions, broken, task }
     }
 
-    /// Gives up a session that does not answer; the server rolls back what is open in it.
+    /// Drops an unresponsive session. The server rolls back its open transaction.
     pub(crate) fn drop_session(&self) {
         self.broken.notify_one();
     }
 
     pub(crate) fn session(&self) -> Result<Arc<Session>, Error> {
-        self.sessions.borrow().clone().ok_or_else(away)
+        self.sessions.borrow().clone().ok_or_else(not_connected)
     }
 
-    /// The session, once there is one.
-    pub(crate) async fn up(&self) -> Arc<Session> {
+    /// Waits until a session is available.
+    pub(crate) async fn wait_connected(&self) -> Arc<Session> {
         let mut sessions = self.sessions.clone();
         loop {
             if let Some(session) = sessions.borrow_and_update().clone() {
                 return session;
             }
             if sessions.changed().await.is_err() {
-                // The link has been stopped: whoever asks is about to be stopped too.
+                // The connection was stopped, so the caller is about to be canceled too.
                 std::future::pending::<()>().await;
             }
         }
@@ -219,68 +222,69 @@ impl Link {
     }
 }
 
-async fn keep(
+async fn maintain(
     dsn: Arc<Dsn>,
     tls: Connector,
-    purpose: Purpose,
+    purpose: ConnectionPurpose,
     sessions: watch::Sender<Option<Arc<Session>>>,
     broken: Arc<Notify>,
 ) {
-    let mut pause = BACKOFF_MIN;
-    let mut said = false;
+    let mut backoff = BACKOFF_MIN;
+    let mut outage_logged = false;
     loop {
-        match begin(&dsn, &tls, &purpose).await {
-            Ok((session, mut drive)) => {
-                if std::mem::take(&mut said) {
-                    tracing::info!(purpose.name, "connected to {dsn} again");
+        match start_session(&dsn, &tls, &purpose).await {
+            Ok((session, mut driver)) => {
+                if std::mem::take(&mut outage_logged) {
+                    tracing::info!(purpose.name, "reconnected to {dsn}");
                 }
-                pause = BACKOFF_MIN;
+                backoff = BACKOFF_MIN;
                 sessions.send_replace(Some(Arc::new(session)));
                 (purpose.on_session)();
                 tokio::select! {
-                    () = drive.ended() => {}
+                    () = driver.join() => {}
                     () = broken.notified() => {}
                 }
-                drop(drive);
+                drop(driver);
                 sessions.send_replace(None);
-                said = true;
+                outage_logged = true;
                 tracing::warn!(purpose.name, "lost the connection to {dsn}");
             }
             Err(e) => {
-                if !std::mem::replace(&mut said, true) {
-                    tracing::warn!(purpose.name, error = %e, "connect to {dsn}");
+                if !std::mem::replace(&mut outage_logged, true) {
+                    tracing::warn!(purpose.name, error = %e, "cannot connect to {dsn}");
                 }
-                sleep(pause).await;
-                pause = (pause * 2).min(BACKOFF_MAX);
+                sleep(backoff).await;
+                backoff = (backoff * 2).min(BACKOFF_MAX);
             }
         }
     }
 }
 
-async fn begin(
+async fn start_session(
     dsn: &Dsn,
     tls: &Connector,
-    purpose: &Purpose,
-) -> Result<(Session, Owned), ConnectError> {
-    let (client, drive) = connect(dsn, tls, purpose.on_notification.clone()).await?;
+    purpose: &ConnectionPurpose,
+) -> Result<(Session, OwnedTask), ConnectError> {
+    let (client, driver) = connect(dsn, tls, purpose.on_notification.clone()).await?;
     let statements = Statements::prepare(&client).await?;
-    if !purpose.opening.is_empty() {
-        client.batch_execute(&purpose.opening).await?;
+    if !purpose.init_sql.is_empty() {
+        client.batch_execute(&purpose.init_sql).await?;
     }
-    Ok((Session { client, statements }, drive))
+    Ok((Session { client, statements }, driver))
 }
 
-/// There is no connection now.
-pub(crate) fn away() -> Error {
-    Error::Unavailable { what: "PostgreSQL cannot be reached".into(), source: None }
+/// Returns the error for calls made while there is no connection.
+pub(crate) fn not_connected() -> Error {
+    Error::Unavailable { reason: "PostgreSQL cannot be reached".into(), source: None }
 }
 
-pub(crate) fn unread(e: tokio_postgres::Error) -> Error {
-    let what = format!("read the kine table ({})", error_chain(&e));
-    Error::Unavailable { what, source: Some(Box::new(e)) }
+pub(crate) fn read_error(e: tokio_postgres::Error) -> Error {
+    let reason = format!("cannot read the kine table ({})", error_chain(&e));
+    Error::Unavailable { reason, source: Some(Box::new(e)) }
 }
 
-/// The server has said no and goes on; anything else may have been done.
-pub(crate) fn is_refusal(e: &tokio_postgres::Error) -> bool {
+/// Returns whether the server rejected the statement and kept the session open. After any other
+/// error, the statement may have taken effect.
+pub(crate) fn is_rejection(e: &tokio_postgres::Error) -> bool {
     e.as_db_error().is_some_and(|e| e.parsed_severity() == Some(Severity::Error))
 }

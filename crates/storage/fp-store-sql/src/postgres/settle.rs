@@ -1,22 +1,26 @@
-//! Which revisions are settled: all up to there is committed and visible, or never will be.
+//! Determines which revisions are settled. A revision is settled when every id up to it is either
+//! visible or will never be committed.
 //!
-//! Ids come from a sequence, so a kine beside us may commit id 8 while id 7 is still in the hands
-//! of another of its transactions. Showing 8 then would lose 7 for every watcher.
+//! Ids come from a sequence, so a kine server that shares the table may commit id 8 while another
+//! of its transactions still holds id 7. If we published 8 at that point, every watcher would miss
+//! 7.
 //!
-//! Why this is right: `nextval` takes a RowExclusiveLock on the sequence before it takes an id, and
-//! the server keeps it until the transaction ends (`lock_and_open_sequence`); a transaction's rows
-//! become visible before its locks go (`CommitTransaction`). So once a row with id N has been seen,
-//! every id below N is visible, or its transaction is among those that hold the lock at some later
-//! moment, or it will never be used. When those that held it in that moment have ended, a new look
-//! at the table sees all that there is up to N. Ids without a gap need no look at the locks.
-//! A compaction or a dump, however long, holds no such lock on the sequence. Rows that are inserted
-//! with an id of their own (kine's gap rows) are no events.
+//! We find such transactions by their locks. `nextval` takes a RowExclusiveLock on the sequence
+//! before it allocates an id, and the lock is held until the transaction ends
+//! (`lock_and_open_sequence`). A transaction's rows become visible before its locks are released
+//! (`CommitTransaction`). So if we see row N and then list the lock's holders, every id below N is
+//! visible, belongs to one of those holders, or will never be used. Once those holders have
+//! finished, a new query sees every row up to N.
+//!
+//! The locks only need checking when there is a gap. Compactions and dumps do not take this lock,
+//! so they never delay us. Rows inserted with an explicit id (kine's gap rows) are not events.
 
 use std::collections::HashSet;
 
 use tokio_postgres::Row;
 
-/// A transaction that may hold an id. Prepared transactions have no process.
+/// A transaction that may have allocated an id. `pid` is 0 for prepared transactions, which have no
+/// process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Holder {
     pub(crate) transaction: String,
@@ -31,22 +35,23 @@ pub(crate) fn holders(rows: &[Row]) -> HashSet<Holder> {
     rows.iter().map(holder).collect()
 }
 
-/// Everything up to `upto` is settled once none of `holders` lives.
+/// The transactions that could still fill a gap. All ids through `up_to` are settled once `holders`
+/// have finished.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Suspects {
-    pub(crate) upto: i64,
+pub(crate) struct PendingGap {
+    pub(crate) up_to: i64,
     pub(crate) holders: HashSet<Holder>,
 }
 
-impl Suspects {
-    /// Forgets those that are gone; is it over?
-    pub(crate) fn are_gone(&mut self, alive: &HashSet<Holder>) -> bool {
+impl PendingGap {
+    /// Removes the holders that have finished, and returns whether none are left.
+    pub(crate) fn prune_finished(&mut self, alive: &HashSet<Holder>) -> bool {
         self.holders.retain(|holder| alive.contains(holder));
         self.holders.is_empty()
     }
 }
 
-/// How many of the ascending `ids` follow `settled` without a gap.
+/// Counts how many of the ascending `ids` follow `settled` without a gap.
 pub(crate) fn n_without_gap(settled: i64, ids: &[i64]) -> usize {
     ids.iter().zip(settled + 1..).take_while(|(id, next)| *id == next).count()
 }
@@ -70,12 +75,12 @@ mod tests {
     }
 
     #[test]
-    fn newcomers_are_no_suspects() {
+    fn ignores_later_transactions() {
         let holder = |transaction: &str| Holder { transaction: transaction.into(), pid: 1 };
         let set = |names: &[&str]| names.iter().map(|name| holder(name)).collect::<HashSet<_>>();
-        let mut suspects = Suspects { upto: 9, holders: set(&["3/1", "4/7"]) };
-        assert!(!suspects.are_gone(&set(&["4/7", "5/1"])));
-        // The same backend, its next transaction.
-        assert!(suspects.are_gone(&set(&["4/8", "3/1", "5/1"])));
+        let mut gap = PendingGap { up_to: 9, holders: set(&["3/1", "4/7"]) };
+        assert!(!gap.prune_finished(&set(&["4/7", "5/1"])));
+        // `4/8` is the next transaction of the same backend.
+        assert!(gap.prune_finished(&set(&["4/8", "3/1", "5/1"])));
     }
 }

@@ -1,4 +1,4 @@
-//! A PostgreSQL database as it was in one moment, beside whoever serves it.
+//! A read-only snapshot of a PostgreSQL store, which may be in use by servers.
 
 use fp_base::{Revision, error_chain};
 use fp_store::{Key, Row};
@@ -7,16 +7,18 @@ use tokio_postgres::{Client, Row as Record};
 
 use super::dsn::Dsn;
 use super::open::{PostgresError, settled_head};
-use super::session::{Owned, connect};
-use super::shared::{newest, range_end};
+use super::session::{OwnedTask, connect};
+use super::shared::{newest_row, range_end};
 use super::sql::{Sql, text};
 use crate::record::is_key;
-use crate::tools::{Checker, Fault, LogLine, PAGE_BYTES, PAGE_ROWS, Tally, ToolError, Usage};
+use crate::tools::{
+    Checker, Inconsistency, PAGE_BYTES, PAGE_ROWS, RawRow, Tally, ToolError, Usage,
+};
 
 const BEGIN: &str = "SET idle_in_transaction_session_timeout = 0; SET statement_timeout = 0; \
      BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
-/// Of each name the newest row up to a revision, if it lives; a page by rows and bytes. A database
-/// that kine wrote has no leases, only times to live.
+/// Selects a page of the keys that are live at a revision, limited by rows and bytes. The lease id
+/// is always NULL, because a database written by kine only has TTLs.
 const PAGE: &str = "SELECT id, deleted, created, create_revision, lease, value, NULL::bigint, name FROM \
      (SELECT kine.*, sum(octet_length(kine.value)::bigint) OVER (ORDER BY kine.name) \
       - coalesce(octet_length(kine.value), 0) AS bytes_before FROM \
@@ -26,61 +28,66 @@ const PAGE: &str = "SELECT id, deleted, created, create_revision, lease, value, 
       JOIN kine USING (id)) AS page WHERE bytes_before < $6::bigint ORDER BY name";
 const NAMES: &str = "SELECT DISTINCT ON (name) name, deleted, octet_length(value)::bigint \
      FROM kine WHERE name >= $1 AND name < $2 AND id <= $3 ORDER BY name, id DESC";
-const LINES: &str = "SELECT id, name, coalesce(created, 0), coalesce(deleted, 0), \
+const ALL_ROWS: &str = "SELECT id, name, coalesce(created, 0), coalesce(deleted, 0), \
      coalesce(create_revision, 0), coalesce(prev_revision, 0), coalesce(lease, 0) \
      FROM kine WHERE id <= $1 OR name = 'compact_rev_key' ORDER BY name, id";
 
-/// One read transaction. Until it is dropped the server's vacuum keeps what it sees.
+/// A read transaction. Until it is dropped, vacuum cannot remove the rows that it sees.
 pub struct PostgresSnapshot {
     client: Client,
-    _drive: Owned,
+    _driver: OwnedTask,
     dsn: Dsn,
     pub head: Revision,
     pub compacted: Revision,
 }
 
 impl PostgresSnapshot {
-    /// Changes nothing: a database without kine's table is refused.
+    /// Opens a snapshot without modifying the database. Fails if there is no kine table.
     pub async fn open(dsn: Dsn) -> Result<Self, ToolError> {
-        let (client, drive, sequence) = reach(&dsn).await?;
-        let shown = dsn.to_string();
-        // Settled first: a transaction that still holds an older revision would be missed.
-        let (head, _) = settled_head(&client, sequence, &shown).await?;
-        let read = |e| refused(&dsn, "read the kine table", &e);
+        let (client, driver, sequence) = connect_existing(&dsn).await?;
+        let redacted = dsn.to_string();
+        // Wait for the head to settle first, or the snapshot could miss a transaction that holds an
+        // older revision.
+        let (head, _) = settled_head(&client, sequence, &redacted).await?;
+        let read = |e| query_error(&dsn, "cannot read the kine table", &e);
         client.batch_execute(BEGIN).await.map_err(read)?;
         let compacted = client.query_one(text(Sql::Compacted), &[]).await.map_err(read)?.get(0);
         let compacted = Revision(compacted);
         if compacted > head {
-            let why = format!("it was compacted up to {compacted} meanwhile: try again");
-            return Err(ToolError::Refused { store: shown, what: "read revision", why });
+            let why = format!("the store was concurrently compacted to {compacted}: try again");
+            return Err(ToolError::Failed { store: redacted, what: "cannot take a snapshot", why });
         }
-        Ok(Self { client, _drive: drive, dsn, head, compacted })
+        Ok(Self { client, _driver: driver, dsn, head, compacted })
     }
 
-    fn unread(&self, e: &tokio_postgres::Error) -> ToolError {
-        refused(&self.dsn, "read the kine table", e)
+    fn read_error(&self, e: &tokio_postgres::Error) -> ToolError {
+        query_error(&self.dsn, "cannot read the kine table", e)
     }
 
-    /// The head by now.
-    pub async fn head_now(&self) -> Result<Revision, ToolError> {
-        let (client, _drive, sequence) = reach(&self.dsn).await?;
+    /// Returns the store's current head, which may be newer than the snapshot.
+    pub async fn current_head(&self) -> Result<Revision, ToolError> {
+        let (client, _driver, sequence) = connect_existing(&self.dsn).await?;
         let (head, _) = settled_head(&client, sequence, &self.dsn.to_string()).await?;
         Ok(head)
     }
 
     pub async fn count(&self, prefix: &str) -> Result<u64, ToolError> {
         let mut n = 0;
-        self.names(prefix, |_, _| n += 1).await?;
+        self.for_each_key(prefix, |_, _| n += 1).await?;
         Ok(n)
     }
 
     /// Calls `f` with each live key and the length of its value.
-    async fn names(&self, prefix: &str, mut f: impl FnMut(&str, u64)) -> Result<(), ToolError> {
+    async fn for_each_key(
+        &self,
+        prefix: &str,
+        mut f: impl FnMut(&str, u64),
+    ) -> Result<(), ToolError> {
         let end = range_end(prefix);
         let bounds: [&(dyn tokio_postgres::types::ToSql + Sync); 3] = [&prefix, &end, &self.head.0];
-        let found = self.client.query_raw(NAMES, bounds).await.map_err(|e| self.unread(&e))?;
+        let found = self.client.query_raw(NAMES, bounds).await.map_err(|e| self.read_error(&e))?;
         let mut found = std::pin::pin!(found);
-        while let Some(row) = found.try_next().await.map_err(|e| self.unread(&e))? {
+        while let Some(row) = found.try_next().await.map_err(|e| self.read_error(&e))? {
             let (name, deleted): (&str, i32) = (row.get(0), row.get(1));
             if deleted == 0 && is_key(name) {
                 f(name, row.get::<_, Option<i64>>(2).unwrap_or(0).unsigned_abs());
@@ -89,7 +96,7 @@ impl PostgresSnapshot {
         Ok(())
     }
 
-    /// The next live keys after `after`, in order; none is the end.
+    /// Returns the next page of live keys after `after`, in order. An empty page marks the end.
     pub async fn page(&self, prefix: &str, after: &str) -> Result<Vec<Row>, ToolError> {
         let end = range_end(prefix);
         let mut after = after.to_owned();
@@ -99,15 +106,15 @@ impl PostgresSnapshot {
                 .client
                 .query(PAGE, &[&prefix, &end, &after, &self.head.0, &rows_max, &bytes_max])
                 .await
-                .map_err(|e| self.unread(&e))?;
-            let one = |record: &Record| {
+                .map_err(|e| self.read_error(&e))?;
+            let to_row = |record: &Record| {
                 let key = Key::from(record.get::<_, &str>(7));
-                newest(record, 0).into_row(&key)
+                newest_row(record, 0).into_row(&key)
             };
             let page: Vec<_> =
-                found.iter().filter_map(one).filter(|row| is_key(&row.key)).collect();
+                found.iter().filter_map(to_row).filter(|row| is_key(&row.key)).collect();
             match found.last() {
-                // A page of names that are no keys.
+                // The page contained only kine's internal rows.
                 Some(last) if page.is_empty() => after = last.get(7),
                 _ => return Ok(page),
             }
@@ -118,34 +125,35 @@ impl PostgresSnapshot {
         let sizes = "SELECT pg_table_size('kine'), pg_indexes_size('kine'), \
                      pg_database_size(current_database()), \
                      (SELECT count(*) FROM kine)";
-        let sizes = self.client.query_one(sizes, &[]).await.map_err(|e| self.unread(&e))?;
+        let sizes = self.client.query_one(sizes, &[]).await.map_err(|e| self.read_error(&e))?;
         let number = |i: usize| sizes.get::<_, i64>(i).unsigned_abs();
         let parts = vec![("table", number(0)), ("indexes", number(1)), ("database", number(2))];
         let mut tally = Tally::new(n_segments);
-        self.names("", |name, bytes| tally.add(name, bytes)).await?;
+        self.for_each_key("", |name, bytes| tally.add(name, bytes)).await?;
         Ok(tally.into_usage(number(3), parts))
     }
 
-    /// Every fault, how many rows there are, and how many live keys.
+    /// Checks all rows. Returns the problems found, the number of rows and the number of live keys.
     pub async fn check(
         &self,
         progress: &mut dyn FnMut(u64),
-    ) -> Result<(Vec<Fault>, u64, u64), ToolError> {
+    ) -> Result<(Vec<Inconsistency>, u64, u64), ToolError> {
         let mut checker = Checker::new(self.head.0, self.compacted.0);
-        let upto: [&(dyn tokio_postgres::types::ToSql + Sync); 1] = [&self.head.0];
-        let found = self.client.query_raw(LINES, upto).await.map_err(|e| self.unread(&e))?;
+        let up_to: [&(dyn tokio_postgres::types::ToSql + Sync); 1] = [&self.head.0];
+        let found =
+            self.client.query_raw(ALL_ROWS, up_to).await.map_err(|e| self.read_error(&e))?;
         let mut found = std::pin::pin!(found);
-        while let Some(row) = found.try_next().await.map_err(|e| self.unread(&e))? {
-            checker.row(line(&row));
+        while let Some(row) = found.try_next().await.map_err(|e| self.read_error(&e))? {
+            checker.add_row(raw_row(&row));
             progress(checker.n_rows);
         }
-        checker.end();
-        Ok((checker.faults, checker.n_rows, checker.n_live))
+        checker.finish();
+        Ok((checker.problems, checker.n_rows, checker.n_live))
     }
 }
 
-fn line(row: &Record) -> LogLine {
-    LogLine {
+fn raw_row(row: &Record) -> RawRow {
+    RawRow {
         id: row.get(0),
         name: row.get(1),
         created: row.get::<_, i32>(2).into(),
@@ -156,22 +164,22 @@ fn line(row: &Record) -> LogLine {
     }
 }
 
-/// A connection to a database that has kine's table, and the sequence of its ids.
-async fn reach(dsn: &Dsn) -> Result<(Client, Owned, u32), ToolError> {
-    let shown = dsn.to_string();
+/// Connects to a database that has a kine table. Also returns the OID of its id sequence.
+async fn connect_existing(dsn: &Dsn) -> Result<(Client, OwnedTask, u32), ToolError> {
+    let redacted = dsn.to_string();
     let tls = dsn.connector().map_err(PostgresError::Dsn)?;
-    let (client, drive) = connect(dsn, &tls, None)
+    let (client, driver) = connect(dsn, &tls, None)
         .await
-        .map_err(|e| PostgresError::Connect { dsn: shown.clone(), why: e.to_string() })?;
+        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), why: e.to_string() })?;
     let find = "SELECT CASE WHEN to_regclass('kine') IS NULL THEN NULL \
                 ELSE pg_get_serial_sequence('kine', 'id')::regclass::oid END";
     let found = client.query_one(find, &[]).await;
     let sequence: Option<u32> =
-        found.map_err(|e| refused(dsn, "look for kine's table", &e))?.get(0);
-    let sequence = sequence.ok_or(ToolError::Absent { store: shown })?;
-    Ok((client, drive, sequence))
+        found.map_err(|e| query_error(dsn, "cannot look up the kine table", &e))?.get(0);
+    let sequence = sequence.ok_or(ToolError::Absent { store: redacted })?;
+    Ok((client, driver, sequence))
 }
 
-pub(crate) fn refused(dsn: &Dsn, what: &'static str, e: &tokio_postgres::Error) -> ToolError {
-    ToolError::Refused { store: dsn.to_string(), what, why: error_chain(e) }
+pub(crate) fn query_error(dsn: &Dsn, what: &'static str, e: &tokio_postgres::Error) -> ToolError {
+    ToolError::Failed { store: dsn.to_string(), what, why: error_chain(e) }
 }

@@ -1,11 +1,11 @@
-//! The statements, prepared once in every session.
+//! The SQL statements, which each session prepares once.
 //!
-//! Invariant: what a reader returns together comes from one statement, so from one snapshot. The
-//! writer runs READ COMMITTED: each of its statements sees what was committed before it.
+//! Invariant: each read is a single statement and therefore sees one snapshot. The writer uses READ
+//! COMMITTED, so each of its statements sees everything committed before that statement.
 
 use tokio_postgres::{Client, Statement};
 
-/// The order is that of [`TEXTS`].
+/// Identifies a statement. The variants must be in the same order as [`TEXTS`].
 #[derive(Clone, Copy)]
 pub(crate) enum Sql {
     Lock,
@@ -25,14 +25,14 @@ pub(crate) enum Sql {
     Count,
     Page,
     NamesOf,
-    Adopt,
-    Leases,
-    Step,
+    AdoptTtls,
+    RowTtls,
+    CompactStep,
     SetCompacted,
     DeleteSpans,
-    NoteSeen,
+    RecordScanned,
     LeaseRows,
-    Under,
+    LeaseKeys,
     Grant,
     Revoke,
     InsertLeased,
@@ -42,20 +42,20 @@ pub(crate) enum Sql {
     DeleteLeased,
 }
 
-/// The lease that a row is under; a row without a time to live is under none.
-macro_rules! held_by {
+/// The id of the lease that a row is attached to. A row without a TTL has none.
+macro_rules! lease_of_row {
     () => {
         "CASE WHEN kine.lease > 0 THEN \
          (SELECT held.lease FROM fp_leased AS held WHERE held.id = kine.id) END"
     };
 }
-/// The clock of the database, in milliseconds since 1970.
+/// The database's clock, in milliseconds since the Unix epoch.
 macro_rules! now_ms {
     () => {
         "(extract(epoch FROM clock_timestamp()) * 1000)::bigint"
     };
 }
-/// What is left of a lease; a clock that stepped gives it nothing more than its TTL.
+/// The remaining time of a lease, capped at its TTL in case the clock was set back.
 macro_rules! left_ms {
     () => {
         concat!("least(greatest(expires_ms - ", now_ms!(), ", 0), ttl_secs * 1000)")
@@ -63,23 +63,24 @@ macro_rules! left_ms {
 }
 
 const TEXTS: [&str; 32] = [
-    // The order among Ferroplane's writers; the number is any, but the same in all.
+    // Serializes Ferroplane's writers. The number is arbitrary, but all servers must use the same
+    // one.
     "SELECT pg_advisory_xact_lock(5063266103265853)",
-    // With how far history was compacted in that moment.
+    // The log after a revision, with the compact revision from the same snapshot.
     concat!(
         "SELECT id, name, created, deleted, create_revision, lease, value, old_value, \
          prev_revision, ",
-        held_by!(),
+        lease_of_row!(),
         ", (SELECT coalesce(max(prev_revision), 0) FROM kine WHERE name = 'compact_rev_key') \
          FROM kine WHERE id > $1 ORDER BY id LIMIT $2"
     ),
     concat!(
         "SELECT names.name, newest.* FROM unnest($1::text[]) AS names(name) CROSS JOIN LATERAL \
          (SELECT id, deleted, created, create_revision, lease, value, ",
-        held_by!(),
+        lease_of_row!(),
         " FROM kine WHERE kine.name = names.name ORDER BY id DESC LIMIT 1) AS newest"
     ),
-    // A walk over the rows since, for each range.
+    // For each range, scans the rows written after `since`.
     "SELECT NOT EXISTS (SELECT FROM kine WHERE id > since AND name >= first AND name < after) \
      AND since >= (SELECT coalesce(max(prev_revision), 0) FROM kine WHERE name = 'compact_rev_key') \
      FROM unnest($1::text[], $2::text[], $3::bigint[]) \
@@ -96,7 +97,7 @@ const TEXTS: [&str; 32] = [
         " AS now_ms) AS fp"
     ),
     "DELETE FROM fp_expiry WHERE id = ANY($1)",
-    // Every transaction that has taken an id and still lives.
+    // All open transactions that have allocated an id.
     "SELECT virtualtransaction, pid FROM pg_locks WHERE locktype = 'relation' AND relation = $1 \
      AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) \
      AND mode = 'RowExclusiveLock' AND granted AND pid IS DISTINCT FROM pg_backend_pid()",
@@ -108,7 +109,7 @@ const TEXTS: [&str; 32] = [
          (SELECT coalesce(max(prev_revision), 0) AS compacted FROM kine \
           WHERE name = 'compact_rev_key') \
          AS c LEFT JOIN (SELECT id, deleted, created, create_revision, lease, value, ",
-        held_by!(),
+        lease_of_row!(),
         " FROM kine WHERE name = $1 AND id <= $2 ORDER BY id DESC LIMIT 1) AS newest ON true"
     ),
     concat!(
@@ -116,7 +117,7 @@ const TEXTS: [&str; 32] = [
      (SELECT coalesce(max(prev_revision), 0) AS compacted FROM kine WHERE name = 'compact_rev_key') \
      AS c LEFT JOIN (SELECT kine.id, kine.deleted, kine.created, kine.create_revision, kine.lease, \
      kine.value, ",
-        held_by!(),
+        lease_of_row!(),
         " AS held, kine.name FROM (SELECT id FROM (SELECT DISTINCT ON (name) name, id, deleted \
      FROM kine WHERE name >= $1 AND name < $2 AND name > $3 AND id <= $4 \
      AND name <> 'compact_rev_key' ORDER BY name, id DESC) AS newest \
@@ -127,7 +128,7 @@ const TEXTS: [&str; 32] = [
      count(*) FROM (SELECT DISTINCT ON (name) deleted FROM kine \
      WHERE name >= $1 AND name < $2 AND id <= $3 AND name <> 'compact_rev_key' \
      ORDER BY name, id DESC) AS newest WHERE deleted = 0",
-    // So many rows and bytes of the log, and on to the end of a transaction that was begun.
+    // A page of the log, limited by rows and bytes but extended to the end of its last transaction.
     concat!(
         "WITH page AS (SELECT id, sum(coalesce(octet_length(value), 0) \
      + coalesce(octet_length(old_value), 0)) OVER (ORDER BY id) AS n_bytes FROM \
@@ -139,7 +140,7 @@ const TEXTS: [&str; 32] = [
      held, c.compacted FROM \
      (SELECT coalesce(max(prev_revision), 0) AS compacted FROM kine WHERE name = 'compact_rev_key') \
      AS c LEFT JOIN (SELECT kine.*, ",
-        held_by!(),
+        lease_of_row!(),
         " AS held FROM kine, until WHERE kine.id > $1 AND kine.id <= until.id) \
      AS rows ON true ORDER BY id"
     ),
@@ -151,15 +152,15 @@ const TEXTS: [&str; 32] = [
         " AS now_ms) AS fp WHERE id > $1 AND id <= $2 AND lease > 0 AND deleted = 0 \
          AND id NOT IN (SELECT id FROM fp_leased) ON CONFLICT DO NOTHING"
     ),
-    // How long each leased row still has; a clock that stepped gives none more than its TTL.
+    // The remaining time of each row with a TTL, capped at the TTL in case the clock was set back.
     concat!(
         "SELECT id, least(greatest(expires_ms - ",
         now_ms!(),
         ", 0), lease::bigint * 1000) FROM fp_expiry JOIN kine USING (id) \
          WHERE id > $1 AND id <= $2"
     ),
-    // kine's compaction (`CompactSQL` of its PostgreSQL driver) of some rows of the log; the row
-    // with the highest id stays, because kine takes it for the newest revision.
+    // Applies kine's compaction (`CompactSQL` in its PostgreSQL driver) to one page of the log. The
+    // row with the highest id is kept, because kine uses it as the newest revision.
     "WITH page AS (SELECT id, prev_revision, deleted FROM kine WHERE id >= $1 AND id <= $2 \
      AND name <> 'compact_rev_key' ORDER BY id LIMIT $3), \
      gone AS (DELETE FROM kine WHERE id IN (SELECT prev_revision FROM page \
@@ -171,7 +172,7 @@ const TEXTS: [&str; 32] = [
     "INSERT INTO fp_meta (name, value) VALUES ('leases_seen', $1) \
      ON CONFLICT (name) DO UPDATE SET value = greatest(fp_meta.value, excluded.value)",
     "SELECT id, ttl_secs, expires_ms FROM fp_lease WHERE id = ANY($1)",
-    // The live keys under leases, as the newest rows above.
+    // The live keys attached to the given leases, with the same columns as `Newest`.
     "SELECT name, id, deleted, created, create_revision, kine.lease, value, held.lease \
      FROM fp_leased AS held JOIN kine USING (id) WHERE held.lease = ANY($1) AND deleted = 0 \
      AND NOT EXISTS (SELECT FROM kine AS later WHERE later.name = kine.name AND later.id > kine.id)",
@@ -186,7 +187,7 @@ const TEXTS: [&str; 32] = [
     "INSERT INTO fp_leased (id, lease) SELECT * FROM unnest($1::bigint[], $2::bigint[])",
     concat!("SELECT ttl_secs, ", left_ms!(), " FROM fp_lease WHERE id = $1"),
     concat!("SELECT id FROM fp_lease WHERE expires_ms > ", now_ms!(), " ORDER BY id"),
-    // Of the leases of rows; from zero on, of all.
+    // The leases used by rows in an id range, or all leases if the range starts at zero.
     concat!(
         "SELECT id, ",
         left_ms!(),

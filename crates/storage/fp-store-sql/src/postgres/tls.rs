@@ -1,4 +1,4 @@
-//! TLS to PostgreSQL over rustls, with libpq's degrees of checking.
+//! Connects to PostgreSQL with rustls, supporting libpq's verification modes.
 
 use std::io;
 use std::pin::Pin;
@@ -17,14 +17,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
 use tokio_rustls::{TlsConnector, client};
 
-/// How far the server's certificate is checked.
+/// How strictly the server's certificate is verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Check {
-    /// Encrypted, to whoever answers (`require`, `prefer`).
+pub(crate) enum VerifyMode {
+    /// Accept any certificate (`require`, `prefer`).
     Nothing,
-    /// Signed by the given authority (`verify-ca`).
+    /// Require a certificate signed by the given CA (`verify-ca`).
     Authority,
-    /// And for this host (`verify-full`).
+    /// Also require the certificate to match the host name (`verify-full`).
     Host,
 }
 
@@ -38,21 +38,21 @@ pub(crate) struct Connector(Arc<ClientConfig>);
 
 impl Connector {
     pub(crate) fn new(
-        check: Check,
+        check: VerifyMode,
         roots: RootCertStore,
         identity: Option<Identity>,
     ) -> Result<Self, rustls::Error> {
         let provider = Arc::new(aws_lc_rs::default_provider());
-        let by_roots = match check {
-            Check::Nothing => None,
-            Check::Authority | Check::Host => {
+        let webpki = match check {
+            VerifyMode::Nothing => None,
+            VerifyMode::Authority | VerifyMode::Host => {
                 let builder =
                     WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider.clone());
                 let built = builder.build();
                 Some(built.map_err(|e| rustls::Error::General(e.to_string()))?)
             }
         };
-        let verifier = Verifier { check, by_roots, provider: provider.clone() };
+        let verifier = Verifier { check, webpki, provider: provider.clone() };
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .dangerous()
@@ -67,8 +67,8 @@ impl Connector {
 
 #[derive(Debug)]
 struct Verifier {
-    check: Check,
-    by_roots: Option<Arc<WebPkiServerVerifier>>,
+    check: VerifyMode,
+    webpki: Option<Arc<WebPkiServerVerifier>>,
     provider: Arc<CryptoProvider>,
 }
 
@@ -81,12 +81,12 @@ impl ServerCertVerifier for Verifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(by_roots) = &self.by_roots else { return Ok(ServerCertVerified::assertion()) };
-        match by_roots.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
-            // The name is looked at last, so all else is in order.
+        let Some(webpki) = &self.webpki else { return Ok(ServerCertVerified::assertion()) };
+        match webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
+            // The name is checked last, so all other checks have passed.
             Err(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if self.check == Check::Authority => Ok(ServerCertVerified::assertion()),
+            )) if self.check == VerifyMode::Authority => Ok(ServerCertVerified::assertion()),
             result => result,
         }
     }
@@ -118,20 +118,20 @@ impl ServerCertVerifier for Verifier {
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for Connector {
     type Stream = Stream<S>;
-    type TlsConnect = ToHost;
+    type TlsConnect = HostConnector;
     type Error = rustls::pki_types::InvalidDnsNameError;
 
-    fn make_tls_connect(&mut self, host: &str) -> Result<ToHost, Self::Error> {
-        Ok(ToHost { config: self.0.clone(), host: ServerName::try_from(host)?.to_owned() })
+    fn make_tls_connect(&mut self, host: &str) -> Result<HostConnector, Self::Error> {
+        Ok(HostConnector { config: self.0.clone(), host: ServerName::try_from(host)?.to_owned() })
     }
 }
 
-pub(crate) struct ToHost {
+pub(crate) struct HostConnector {
     config: Arc<ClientConfig>,
     host: ServerName<'static>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for ToHost {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for HostConnector {
     type Stream = Stream<S>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<Stream<S>>> + Send>>;
@@ -145,32 +145,34 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for ToHos
 pub(crate) struct Stream<S>(client::TlsStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin> TlsStream for Stream<S> {
-    /// The hash of the server's certificate (RFC 5929, `tls-server-end-point`), so that nobody in
-    /// between can pass a password's proof on.
+    /// Returns the hash of the server's certificate (RFC 5929, `tls-server-end-point`), which stops
+    /// a man in the middle from relaying the password proof.
     fn channel_binding(&self) -> ChannelBinding {
         let certificates = self.0.get_ref().1.peer_certificates();
-        match certificates.and_then(|chain| chain.first()).and_then(|first| end_point(first)) {
+        match certificates.and_then(|chain| chain.first()).and_then(|first| certificate_hash(first))
+        {
             Some(hash) => ChannelBinding::tls_server_end_point(hash),
             None => ChannelBinding::none(),
         }
     }
 }
 
-/// `None` for an algorithm that has no hash of its own (Ed25519).
-fn end_point(certificate: &[u8]) -> Option<Vec<u8>> {
+/// Hashes a certificate with its signature's hash algorithm. Returns `None` if there is no such
+/// algorithm, as with Ed25519.
+fn certificate_hash(certificate: &[u8]) -> Option<Vec<u8>> {
     use x509_parser::oid_registry as oid;
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     let algorithm = &parsed.signature_algorithm.algorithm;
-    let is = |known: &[&oid::Oid<'_>]| known.contains(&algorithm);
-    if is(&[
+    let is_one_of = |known: &[&oid::Oid<'_>]| known.contains(&algorithm);
+    if is_one_of(&[
         &oid::OID_PKCS1_SHA256WITHRSA,
         &oid::OID_SIG_ECDSA_WITH_SHA256,
         &oid::OID_PKCS1_SHA1WITHRSA,
     ]) {
         Some(Sha256::digest(certificate).to_vec())
-    } else if is(&[&oid::OID_PKCS1_SHA384WITHRSA, &oid::OID_SIG_ECDSA_WITH_SHA384]) {
+    } else if is_one_of(&[&oid::OID_PKCS1_SHA384WITHRSA, &oid::OID_SIG_ECDSA_WITH_SHA384]) {
         Some(Sha384::digest(certificate).to_vec())
-    } else if is(&[&oid::OID_PKCS1_SHA512WITHRSA, &oid::OID_SIG_ECDSA_WITH_SHA512]) {
+    } else if is_one_of(&[&oid::OID_PKCS1_SHA512WITHRSA, &oid::OID_SIG_ECDSA_WITH_SHA512]) {
         Some(Sha512::digest(certificate).to_vec())
     } else {
         None

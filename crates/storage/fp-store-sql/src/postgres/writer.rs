@@ -1,8 +1,10 @@
-//! The one task that writes and follows.
+//! The task that commits our writes and follows the commits of other servers.
 //!
-//! Invariant: an answer follows its commit. An error before COMMIT was sent, or a refusal of the
-//! server, means surely not written; anything else after it means unknown. What is shown to
-//! watchers is settled.
+//! Invariants:
+//! - A write is only acknowledged after its commit.
+//! - A write has definitely failed if the error occurred before COMMIT was sent, or if the server
+//!   rejected it. After any other error its outcome is unknown.
+//! - Only settled revisions are published to watchers.
 
 mod error;
 mod finish;
@@ -11,162 +13,165 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fp_base::{Revision, error_chain};
-use fp_store::{Compare, Error, Event, Key, LeaseId, Life, Op, Outcome, Txn};
+use fp_store::{Compare, Error, Event, Key, LeaseId, Lifetime, Op, Outcome, Txn};
 use futures_util::future::{try_join3, try_join5};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
-use self::error::Fault;
-use self::finish::{Granted, after_commit, finish};
-use super::plan::{self, Found, Plan, Resolved};
-use super::session::{Session, away};
-use super::settle::{self, Suspects, n_without_gap};
-use super::shared::{Shared, bound, log_row, newest, range_end};
+use self::error::CommitError;
+use self::finish::{GrantedLease, classify_commit_error, finish};
+use super::plan::{self, Plan, ResolvedPlan, StoredState};
+use super::session::{Session, not_connected};
+use super::settle::{self, PendingGap, n_without_gap};
+use super::shared::{Shared, bound, log_row, newest_row, range_end};
 use super::sql::Sql;
-use crate::compact::{self, Compactor, STEP_ROWS, Window};
-use crate::expiry::{EXPIRE_MAX, EXPIRE_RETRY, Expiry};
-use crate::queue::{Gather, Write, gathering};
-use crate::record::{self, Job, LeaseRow, end_of_lease};
+use crate::compact::{self, CompactionPolicy, Compactor, STEP_ROWS};
+use crate::expiry::{EXPIRE_MAX, EXPIRE_RETRY, ExpiryQueue};
+use crate::queue::{Batching, QueuedWrite, batching_after};
+use crate::record::{self, Job, LeaseRow, expire_lease_txn};
 
-/// Polls when nobody has written beside us lately ...
+/// The poll interval when no external writer has been seen recently.
 const POLL_IDLE: Duration = Duration::from_millis(500);
-/// ... and for so long after a row that nobody told us of ...
-const FOREIGN_FOR: Duration = Duration::from_secs(10);
-/// ... at this pace.
-const POLL_FOREIGN: Duration = Duration::from_millis(25);
-/// How often the holders of an unused id are looked at.
-const POLL_SUSPECTS: Duration = Duration::from_millis(5);
-/// A step of a transaction that takes longer ends its connection.
+/// How long to poll faster after finding a row that came without a notification.
+const EXTERNAL_WRITER_WINDOW: Duration = Duration::from_secs(10);
+/// The poll interval during that period.
+const POLL_EXTERNAL: Duration = Duration::from_millis(25);
+/// The poll interval while waiting for transactions that could fill a gap.
+const POLL_GAP: Duration = Duration::from_millis(5);
+/// The connection is dropped if a step of a transaction takes longer than this.
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Rows of others that are shown with their events; of more, watchers read the table.
-const ABSORB_ROWS_MAX: i64 = 512;
-/// How often a group is tried when a kine writes the same keys at the same time.
+/// The maximum number of other servers' rows to publish as events. If there are more, watchers read
+/// them from the table.
+const FETCH_ROWS_MAX: i64 = 512;
+/// The maximum number of attempts to commit a group when kine writes the same keys concurrently.
 const CONFLICTS_MAX: usize = 20;
-/// How often ids are taken anew when others take ids in between.
+/// The maximum number of attempts to allocate consecutive ids while other servers allocate ids too.
 const ALLOCATIONS_MAX: usize = 50;
 
-/// What a writer begins with.
-pub(crate) struct Seed {
+/// The writer's initial state.
+pub(crate) struct WriterInit {
     pub(crate) sequence: u32,
     pub(crate) head: Revision,
     pub(crate) compacted: Revision,
-    pub(crate) window: Window,
-    /// Told after each commit.
+    pub(crate) policy: CompactionPolicy,
+    /// Notified after each commit.
     pub(crate) committed: Arc<Notify>,
 }
 
-/// Rows of the log after what is settled.
-struct Fetched {
+/// A page of the log after the settled revision.
+struct LogPage {
     ids: Vec<i64>,
     events: Vec<Event>,
-    /// There are no more.
+    /// Whether the page reaches the end of the log.
     complete: bool,
-    /// Below this rows are missing that were there.
+    /// The compact revision. Older rows may have been removed.
     compacted: i64,
 }
 
-struct Writer {
+struct PostgresWriter {
     shared: Arc<Shared>,
     sequence: u32,
     settled: i64,
-    suspects: Option<Suspects>,
-    foreign_until: Instant,
+    gap: Option<PendingGap>,
+    poll_fast_until: Instant,
     next_poll: Instant,
-    expiry: Expiry,
-    /// Leased rows up to here are in `expiry`.
+    expiry: ExpiryQueue,
+    /// Whether the existing TTLs and leases have been loaded into `expiry`.
     leases_loaded: bool,
     compactor: Compactor,
-    gather: Gather,
+    batching: Batching,
     committed: Arc<Notify>,
-    /// Of the session that was checked last.
+    /// The last session that passed [`Self::check_session`].
     checked: Option<std::sync::Weak<Session>>,
 }
 
-pub(crate) async fn run(shared: Arc<Shared>, seed: Seed) {
-    let closing = Closing(shared.clone());
+pub(crate) async fn run(shared: Arc<Shared>, init: WriterInit) {
+    let closing = CloseOnDrop(shared.clone());
     let now = Instant::now();
-    let writer = Writer {
+    let writer = PostgresWriter {
         shared,
-        sequence: seed.sequence,
-        settled: seed.head.0,
-        suspects: None,
-        foreign_until: now,
+        sequence: init.sequence,
+        settled: init.head.0,
+        gap: None,
+        poll_fast_until: now,
         next_poll: now,
-        expiry: Expiry::default(),
+        expiry: ExpiryQueue::default(),
         leases_loaded: false,
-        compactor: Compactor::new(seed.window, seed.compacted, now),
-        gather: gathering(0, Duration::ZERO),
-        committed: seed.committed,
+        compactor: Compactor::new(init.policy, init.compacted, now),
+        batching: batching_after(0, Duration::ZERO),
+        committed: init.committed,
         checked: None,
     };
     writer.run().await;
     drop(closing);
 }
 
-/// Whatever ends the task, a panic too, nobody waits for it.
-struct Closing(Arc<Shared>);
+/// Closes the queue and the hub when the task exits or panics, so that no caller waits forever.
+struct CloseOnDrop(Arc<Shared>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.queue.abandon("its writer has ended");
+        self.0.queue.abandon("its writer has stopped");
         self.0.hub.close();
     }
 }
 
-impl Writer {
+impl PostgresWriter {
     async fn run(mut self) {
         loop {
-            let until = [self.expiry.next(), self.compactor.next(), Some(self.next_poll)];
+            let until =
+                [self.expiry.next_deadline(), self.compactor.next_deadline(), Some(self.next_poll)];
             let until = until.into_iter().flatten().min().unwrap_or(self.next_poll);
             let shared = self.shared.clone();
-            let taken = shared.queue.next(until, self.gather).await;
-            let (now, n_writes) = (Instant::now(), taken.writes.len());
-            let session = match shared.writing.session() {
+            let work = shared.queue.take_async(until, self.batching).await;
+            let (now, n_writes) = (Instant::now(), work.writes.len());
+            let session = match shared.write_conn.session() {
                 Ok(session) => session,
                 Err(_) => {
-                    self.refuse(taken.writes, taken.compactions);
-                    self.next_poll = now + POLL_FOREIGN;
-                    if taken.closed {
+                    self.reject(work.writes, work.compactions);
+                    self.next_poll = now + POLL_EXTERNAL;
+                    if work.closed {
                         return;
                     }
                     continue;
                 }
             };
-            if !self.check(&session).await {
+            if !self.check_session(&session).await {
                 return;
             }
-            self.write(&session, taken.writes).await;
-            self.gather = gathering(n_writes, now.elapsed());
-            if n_writes == 0 && (taken.poked || now >= self.next_poll) {
-                self.look(&session, taken.poked).await;
+            self.write(&session, work.writes).await;
+            self.batching = batching_after(n_writes, now.elapsed());
+            if n_writes == 0 && (work.poked || now >= self.next_poll) {
+                self.poll(&session, work.poked).await;
             }
             self.expire(&session, now).await;
-            for (at, reply) in taken.compactions {
-                self.compactor.ask(at, Revision(self.settled), reply);
+            for (at, reply) in work.compactions {
+                self.compactor.request(at, Revision(self.settled), reply);
             }
-            if taken.closed {
+            if work.closed {
                 break;
             }
             self.compactor.tick(now, Revision(self.settled));
             self.compact(&session, now, n_writes > 0).await;
         }
-        self.compactor.failed(&Error::closed, Instant::now());
+        self.compactor.record_failure(&Error::closed, Instant::now());
     }
 
-    fn refuse(
+    fn reject(
         &self,
-        writes: Vec<Write>,
+        writes: Vec<QueuedWrite>,
         compactions: Vec<(Revision, crate::queue::Reply<Revision>)>,
     ) {
-        // Who no longer waits has dropped the receiver.
-        writes.into_iter().for_each(|write| drop(write.reply.send(Err(away()))));
-        compactions.into_iter().for_each(|(_, reply)| drop(reply.send(Err(away()))));
+        // The callers may have stopped waiting.
+        writes.into_iter().for_each(|write| drop(write.reply.send(Err(not_connected()))));
+        compactions.into_iter().for_each(|(_, reply)| drop(reply.send(Err(not_connected()))));
     }
 
-    /// Looks at a new session before it is used. `false` is the end of the store.
-    async fn check(&mut self, session: &Arc<Session>) -> bool {
+    /// Checks a new session before its first use. Returns `false` if the database has lost writes
+    /// and the store must stop.
+    async fn check_session(&mut self, session: &Arc<Session>) -> bool {
         let known = self.checked.as_ref().and_then(std::sync::Weak::upgrade);
         if known.is_some_and(|known| Arc::ptr_eq(&known, session)) {
             return true;
@@ -180,47 +185,49 @@ impl Writer {
             tracing::error!(
                 newest,
                 settled,
-                "the database has lost acknowledged writes (a failover to a standby that lagged, or an older backup): restart to go on from what it has"
+                "the database has lost acknowledged writes (after a failover to a lagging \
+                 standby, or a restore from an older backup): restart to continue from its \
+                 current state"
             );
             self.shared.queue.abandon("the database has lost acknowledged writes; restart");
             return false;
         }
         if !self.leases_loaded {
-            match self.adopt(session, 0).await {
+            match self.adopt_ttls(session, 0).await {
                 Ok(()) => self.leases_loaded = true,
-                Err(e) => tracing::warn!(error = %error_chain(&e), "read the leases"),
+                Err(e) => tracing::warn!(error = %error_chain(&e), "cannot load the leases"),
             }
         }
         self.checked = Some(Arc::downgrade(session));
         true
     }
 
-    /// Commits all of `writes` together and answers them.
-    async fn write(&mut self, session: &Session, writes: Vec<Write>) {
+    /// Commits `writes` as one group and replies to their callers.
+    async fn write(&mut self, session: &Session, writes: Vec<QueuedWrite>) {
         if writes.is_empty() {
             return;
         }
-        match self.group(session, writes.iter().map(|write| Job::new(&write.txn))).await {
+        match self.commit_group(session, writes.iter().map(|write| Job::new(&write.txn))).await {
             Ok(outcomes) => {
                 for (write, outcome) in writes.into_iter().zip(outcomes) {
                     drop(write.reply.send(Ok(outcome)));
                 }
-                self.show(session).await;
+                self.poll_if_due(session).await;
             }
-            // One bad transaction must not fail its neighbours.
-            Err(Fault::Unwritten(_, Some(_))) if writes.len() > 1 => {
+            // Retry individually, so that one bad transaction does not fail the whole group.
+            Err(CommitError::RolledBack(_, Some(_))) if writes.len() > 1 => {
                 for write in writes {
                     Box::pin(self.write(session, vec![write])).await;
                 }
             }
-            Err(Fault::Unwritten(why, _)) => {
-                tracing::warn!(error = why, "commit to the store");
+            Err(CommitError::RolledBack(why, _)) => {
+                tracing::warn!(error = why, "cannot commit to the store");
                 for write in writes {
-                    drop(write.reply.send(Err(unwritten(&why))));
+                    drop(write.reply.send(Err(rolled_back(&why))));
                 }
             }
-            Err(Fault::Unknown(why)) => {
-                tracing::warn!(error = why, "lost the answer to a commit");
+            Err(CommitError::Unknown(why)) => {
+                tracing::warn!(error = why, "no response to a commit, its outcome is unknown");
                 for write in writes {
                     drop(write.reply.send(Err(Error::Unknown(Some(why.clone().into())))));
                 }
@@ -228,64 +235,65 @@ impl Writer {
         }
     }
 
-    /// One transaction of the database, tried again when a kine was faster with one of the keys.
-    async fn group<'t>(
+    /// Commits the jobs in one database transaction. Retries if kine wrote one of the keys first.
+    async fn commit_group<'t>(
         &mut self,
         session: &Session,
         jobs: impl Iterator<Item = Job<'t>> + Clone,
-    ) -> Result<Vec<Outcome>, Fault> {
+    ) -> Result<Vec<Outcome>, CommitError> {
         for _ in 1..CONFLICTS_MAX {
-            match self.group_once(session, jobs.clone()).await {
-                Err(Fault::Unwritten(_, Some(SqlState::UNIQUE_VIOLATION))) => {}
+            match self.try_commit_group(session, jobs.clone()).await {
+                Err(CommitError::RolledBack(_, Some(SqlState::UNIQUE_VIOLATION))) => {}
                 result => return result,
             }
         }
-        self.group_once(session, jobs).await
+        self.try_commit_group(session, jobs).await
     }
 
-    async fn group_once<'t>(
+    async fn try_commit_group<'t>(
         &mut self,
         session: &Session,
         jobs: impl Iterator<Item = Job<'t>> + Clone,
-    ) -> Result<Vec<Outcome>, Fault> {
+    ) -> Result<Vec<Outcome>, CommitError> {
         let resolved = match timeout(STEP_TIMEOUT, self.begin(session, jobs)).await {
             Ok(Ok(resolved)) => resolved,
-            Ok(Err(fault)) => {
+            Ok(Err(failure)) => {
                 roll_back(session).await;
-                return Err(fault);
+                return Err(failure);
             }
             Err(_) => {
-                self.shared.writing.drop_session();
-                return Err(Fault::Unwritten("PostgreSQL does not answer".into(), None));
+                self.shared.write_conn.drop_session();
+                return Err(CommitError::RolledBack("PostgreSQL is not responding".into(), None));
             }
         };
         let granted = match timeout(STEP_TIMEOUT, finish(session, &resolved)).await {
             Ok(finished) => finished?,
             Err(_) => {
-                self.shared.writing.drop_session();
-                return Err(Fault::Unknown("PostgreSQL does not answer".into()));
+                self.shared.write_conn.drop_session();
+                return Err(CommitError::Unknown("PostgreSQL is not responding".into()));
             }
         };
         let now = Instant::now();
-        for Granted { lease, expires_ms, ttl } in granted {
-            self.expiry.lease(lease, expires_ms, now + ttl);
+        for GrantedLease { lease, expires_ms, ttl } in granted {
+            self.expiry.schedule_lease(lease, expires_ms, now + ttl);
         }
-        Ok(self.finished(resolved))
+        Ok(self.after_commit(resolved))
     }
 
-    /// Opens the transaction, takes the lock, reads what others committed since and the keys at
-    /// hand, decides, and takes ids.
+    /// Starts the transaction and takes the lock. Then reads other servers' new commits and the
+    /// affected keys, plans the group and allocates ids.
     async fn begin<'t>(
         &mut self,
         session: &Session,
         jobs: impl Iterator<Item = Job<'t>> + Clone,
-    ) -> Result<Resolved, Fault> {
+    ) -> Result<ResolvedPlan, CommitError> {
         let client = &session.client;
         let txns = jobs.clone().map(|job| job.txn);
         let keys = plan::keys(txns.clone());
         let (leases, revoked) = plan::leases(jobs.clone());
-        let limit = ABSORB_ROWS_MAX;
-        // The statements go out together; each looks at the table when it is its turn.
+        let limit = FETCH_ROWS_MAX;
+        // The statements are pipelined. Each takes its snapshot when it runs, so the reads happen
+        // under the lock.
         let ranges = plan::ranges(txns);
         let last = range_end("");
         let ranges_from: Vec<_> = ranges.iter().map(|(from, ..)| bound(from)).collect();
@@ -300,7 +308,7 @@ impl Writer {
             }
             client.query(session.sql(Sql::Unchanged), &changes).await
         };
-        let of_leases = async |which, ids: &Vec<LeaseId>| {
+        let query_leases = async |which, ids: &Vec<LeaseId>| {
             if ids.is_empty() {
                 return Ok(Vec::new());
             }
@@ -315,24 +323,31 @@ impl Writer {
             client.query(session.sql(Sql::Newest), &keys_params),
             unchanged,
         );
-        let (first, leases, under) =
-            try_join3(first, of_leases(Sql::LeaseRows, &leases), of_leases(Sql::Under, &revoked))
-                .await?;
+        let (first, leases, lease_keys) = try_join3(
+            first,
+            query_leases(Sql::LeaseRows, &leases),
+            query_leases(Sql::LeaseKeys, &revoked),
+        )
+        .await?;
         let (_, _, log, rows, unchanged) = first;
-        self.absorb(session, fetched(&log)).await?;
+        self.process_page(session, parse_log_page(&log)).await?;
         let lease =
             |row: &Row| (row.get(0), LeaseRow { ttl_secs: row.get(1), expires_ms: row.get(2) });
-        let found = Found {
-            newest: rows.iter().chain(&under).map(|row| (row.get(0), newest(row, 1))).collect(),
+        let stored = StoredState {
+            newest: rows
+                .iter()
+                .chain(&lease_keys)
+                .map(|row| (row.get(0), newest_row(row, 1)))
+                .collect(),
             unchanged: unchanged.iter().map(|row| row.get(0)).collect(),
             leases: leases.iter().map(lease).collect(),
         };
-        let plan = Plan::new(jobs, found);
+        let plan = Plan::new(jobs, stored);
         let ids = self.allocate(session, &plan).await?;
         Ok(plan.resolve(&ids))
     }
 
-    async fn allocate(&self, session: &Session, plan: &Plan) -> Result<Vec<i64>, Fault> {
+    async fn allocate(&self, session: &Session, plan: &Plan) -> Result<Vec<i64>, CommitError> {
         if plan.n_rows() == 0 {
             return Ok(Vec::new());
         }
@@ -346,131 +361,136 @@ impl Writer {
                 return Ok(assigned);
             }
         }
-        Err(Fault::Unwritten("others take too many revisions".into(), None))
+        Err(CommitError::RolledBack(
+            "cannot allocate consecutive revisions because of concurrent writers".into(),
+            None,
+        ))
     }
 
-    /// After the commit: leases, and the events if nothing is missing before them.
-    fn finished(&mut self, resolved: Resolved) -> Vec<Outcome> {
-        let Resolved { inserts, outcomes, .. } = resolved;
+    /// Schedules the expiry of the committed rows, and publishes their events unless there is a gap
+    /// before them.
+    fn after_commit(&mut self, resolved: ResolvedPlan) -> Vec<Outcome> {
+        let ResolvedPlan { inserts, outcomes, .. } = resolved;
         if inserts.is_empty() {
             return outcomes;
         }
         self.committed.notify_one();
         let now = Instant::now();
         for row in inserts.iter().map(|insert| &insert.event.row) {
-            if let Life::Secs(n) = row.life {
+            if let Lifetime::Secs(n) = row.lifetime {
                 let ttl = Duration::from_secs(n.get().into());
-                self.expiry.add(row.revision.0, now + ttl);
+                self.expiry.schedule_row(row.revision.0, now + ttl);
             }
         }
         let ids: Vec<_> = inserts.iter().map(|insert| insert.event.row.revision.0).collect();
-        if self.suspects.is_none() && n_without_gap(self.settled, &ids) == ids.len() {
+        if self.gap.is_none() && n_without_gap(self.settled, &ids) == ids.len() {
             let events = inserts.into_iter().map(|insert| insert.event).collect();
             self.settled += ids.len() as i64;
             self.shared.hub.publish(events, Revision(self.settled));
         } else {
-            // Something below may be missing: `show` looks.
+            // Earlier revisions may be missing. `poll_if_due` will check.
             self.next_poll = now;
         }
         outcomes
     }
 
-    /// Shows what the last commit could not.
-    async fn show(&mut self, session: &Session) {
+    /// Polls if a poll is due, for example because the last commit could not be published.
+    async fn poll_if_due(&mut self, session: &Session) {
         if self.next_poll <= Instant::now() {
-            self.look(session, true).await;
+            self.poll(session, true).await;
         }
     }
 
-    /// Follows, and settles when to look next. `told`: somebody said that there is something.
-    async fn look(&mut self, session: &Session, told: bool) {
+    /// Reads new commits and schedules the next poll. `notified` means that we expected to find
+    /// some.
+    async fn poll(&mut self, session: &Session, notified: bool) {
         let before = self.settled;
         let followed = match timeout(STEP_TIMEOUT, self.follow(session)).await {
             Ok(followed) => followed.map_err(|e| error_chain(&e)),
             Err(_) => {
-                self.shared.writing.drop_session();
-                Err("PostgreSQL does not answer".to_owned())
+                self.shared.write_conn.drop_session();
+                Err("PostgreSQL is not responding".to_owned())
             }
         };
         if let Err(why) = followed {
-            tracing::warn!(error = why, "read what others have committed");
+            tracing::warn!(error = why, "cannot read commits by other processes");
         }
         let now = Instant::now();
-        if self.settled > before && !told {
-            self.foreign_until = now + FOREIGN_FOR;
+        if self.settled > before && !notified {
+            self.poll_fast_until = now + EXTERNAL_WRITER_WINDOW;
         }
-        let pause = if self.suspects.is_some() {
-            POLL_SUSPECTS
-        } else if now < self.foreign_until {
-            POLL_FOREIGN
+        let pause = if self.gap.is_some() {
+            POLL_GAP
+        } else if now < self.poll_fast_until {
+            POLL_EXTERNAL
         } else {
             POLL_IDLE
         };
         self.next_poll = now + pause;
     }
 
-    /// Shows all that is settled.
+    /// Publishes all settled revisions.
     async fn follow(&mut self, session: &Session) -> Result<(), tokio_postgres::Error> {
         loop {
             let before = self.settled;
             let fetched = self.fetch(session).await?;
-            self.absorb(session, fetched).await?;
-            if self.settled == before || self.suspects.is_some() {
+            self.process_page(session, fetched).await?;
+            if self.settled == before || self.gap.is_some() {
                 return Ok(());
             }
         }
     }
 
-    async fn fetch(&self, session: &Session) -> Result<Fetched, tokio_postgres::Error> {
+    async fn fetch(&self, session: &Session) -> Result<LogPage, tokio_postgres::Error> {
         let statement = session.sql(Sql::Log);
-        let rows = session.client.query(statement, &[&self.settled, &ABSORB_ROWS_MAX]).await?;
-        Ok(fetched(&rows))
+        let rows = session.client.query(statement, &[&self.settled, &FETCH_ROWS_MAX]).await?;
+        Ok(parse_log_page(&rows))
     }
 
-    /// Shows of `fetched` what is settled, and looks for what may still fill its gaps.
-    async fn absorb(
+    /// Publishes the settled part of `fetched`, and checks for transactions that could still fill
+    /// its gaps.
+    async fn process_page(
         &mut self,
         session: &Session,
-        mut fetched: Fetched,
+        mut fetched: LogPage,
     ) -> Result<(), tokio_postgres::Error> {
-        self.pass_compacted(session, &mut fetched).await?;
+        self.skip_compacted(session, &mut fetched).await?;
         let Some(last) = fetched.ids.last().copied() else { return Ok(()) };
         let n = n_without_gap(self.settled, &fetched.ids);
-        let whole = n == fetched.ids.len();
-        // A page that was cut short may end within a transaction; a gap never lies in one.
-        if n > 0 && (fetched.complete || !whole) {
-            let upto = fetched.ids[n - 1];
-            let rest = fetched.events.partition_point(|event| event.row.revision.0 <= upto);
+        let contiguous = n == fetched.ids.len();
+        // A truncated page may end inside a transaction, but a gap never falls inside one.
+        if n > 0 && (fetched.complete || !contiguous) {
+            let up_to = fetched.ids[n - 1];
+            let rest = fetched.events.partition_point(|event| event.row.revision.0 <= up_to);
             let later = fetched.events.split_off(rest);
-            self.publish(session, std::mem::replace(&mut fetched.events, later), upto).await?;
-            if whole {
-                self.suspects = None;
+            self.publish(session, std::mem::replace(&mut fetched.events, later), up_to).await?;
+            if contiguous {
+                self.gap = None;
                 return Ok(());
             }
         }
-        self.suspects = self.suspects.take().filter(|suspects| suspects.upto > self.settled);
-        // What is suspected goes up to a row that has been seen before the holders are looked at.
-        let upto = match &self.suspects {
-            Some(suspects) => suspects.upto,
+        self.gap = self.gap.take().filter(|gap| gap.up_to > self.settled);
+        // The upper bound must be a row that we saw before listing the holders.
+        let up_to = match &self.gap {
+            Some(gap) => gap.up_to,
             None if fetched.complete => last,
             None => session.client.query_one(session.sql(Sql::Head), &[]).await?.get(0),
         };
         let holders = session.client.query(session.sql(Sql::Holders), &[&self.sequence]).await?;
         let alive = settle::holders(&holders);
-        let suspects =
-            self.suspects.get_or_insert_with(|| Suspects { upto, holders: alive.clone() });
-        if suspects.are_gone(&alive) {
-            self.settle(session, upto).await?;
+        let gap = self.gap.get_or_insert_with(|| PendingGap { up_to, holders: alive.clone() });
+        if gap.prune_finished(&alive) {
+            self.settle(session, up_to).await?;
         }
         Ok(())
     }
 
-    /// Another server has compacted what this one, standing still, has not seen: what is left of it
-    /// is not shown, and watchers that need it learn from the table that it is gone.
-    async fn pass_compacted(
+    /// Skips revisions that another server compacted before we read them. Their remaining rows are
+    /// not published. Watchers that need them read the table and get a compaction error.
+    async fn skip_compacted(
         &mut self,
         session: &Session,
-        fetched: &mut Fetched,
+        fetched: &mut LogPage,
     ) -> Result<(), tokio_postgres::Error> {
         let compacted = fetched.compacted;
         if compacted <= self.settled {
@@ -480,23 +500,23 @@ impl Writer {
         self.shared.hub.skip_to(Revision(compacted));
         fetched.ids.retain(|id| *id > compacted);
         fetched.events.retain(|event| event.row.revision.0 > compacted);
-        self.adopt(session, before).await
+        self.adopt_ttls(session, before).await
     }
 
-    /// Shows everything up to `upto`, which is all there will ever be.
-    async fn settle(&mut self, session: &Session, upto: i64) -> Result<(), tokio_postgres::Error> {
-        self.suspects = None;
+    /// Publishes all revisions through `up_to`, whose gaps can no longer be filled.
+    async fn settle(&mut self, session: &Session, up_to: i64) -> Result<(), tokio_postgres::Error> {
+        self.gap = None;
         let mut fetched = self.fetch(session).await?;
-        self.pass_compacted(session, &mut fetched).await?;
-        let Fetched { ids, mut events, complete, .. } = fetched;
-        let upto = upto.max(self.settled);
-        if complete || ids.last().is_some_and(|last| *last > upto) {
-            events.retain(|event| event.row.revision.0 <= upto);
-            return self.publish(session, events, upto).await;
+        self.skip_compacted(session, &mut fetched).await?;
+        let LogPage { ids, mut events, complete, .. } = fetched;
+        let up_to = up_to.max(self.settled);
+        if complete || ids.last().is_some_and(|last| *last > up_to) {
+            events.retain(|event| event.row.revision.0 <= up_to);
+            return self.publish(session, events, up_to).await;
         }
-        let before = std::mem::replace(&mut self.settled, upto);
-        self.adopt(session, before).await?;
-        self.shared.hub.skip_to(Revision(upto));
+        let before = std::mem::replace(&mut self.settled, up_to);
+        self.adopt_ttls(session, before).await?;
+        self.shared.hub.skip_to(Revision(up_to));
         Ok(())
     }
 
@@ -504,40 +524,45 @@ impl Writer {
         &mut self,
         session: &Session,
         events: Vec<Event>,
-        upto: i64,
+        up_to: i64,
     ) -> Result<(), tokio_postgres::Error> {
-        let before = std::mem::replace(&mut self.settled, upto);
-        let leased = events.iter().any(|event| event.row.life != Life::Forever);
-        self.shared.hub.publish(events, Revision(upto));
-        if leased { self.adopt(session, before).await } else { Ok(()) }
+        let before = std::mem::replace(&mut self.settled, up_to);
+        let leased = events.iter().any(|event| event.row.lifetime != Lifetime::Forever);
+        self.shared.hub.publish(events, Revision(up_to));
+        if leased { self.adopt_ttls(session, before).await } else { Ok(()) }
     }
 
-    /// Takes over the leases of rows after `after` that others wrote, up to what is settled.
-    async fn adopt(&mut self, session: &Session, after: i64) -> Result<(), tokio_postgres::Error> {
+    /// Records and schedules the expiry of settled rows that other servers wrote after `after`.
+    async fn adopt_ttls(
+        &mut self,
+        session: &Session,
+        after: i64,
+    ) -> Result<(), tokio_postgres::Error> {
         let client = &session.client;
-        let upto = self.settled;
+        let up_to = self.settled;
         let mut after = after;
         if after == 0 {
             let seen = "SELECT coalesce(max(value), 0) FROM fp_meta WHERE name = 'leases_seen'";
             after = client.query_one(seen, &[]).await?.get(0);
-            client.execute(session.sql(Sql::Adopt), &[&after, &upto]).await?;
-            client.execute(session.sql(Sql::NoteSeen), &[&upto]).await?;
+            client.execute(session.sql(Sql::AdoptTtls), &[&after, &up_to]).await?;
+            client.execute(session.sql(Sql::RecordScanned), &[&up_to]).await?;
             let orphans = "DELETE FROM fp_expiry WHERE id NOT IN (SELECT id FROM kine)";
             client.batch_execute(orphans).await?;
             client.execute(session.sql(Sql::DeleteLeased), &[]).await?;
             after = 0;
         } else {
-            client.execute(session.sql(Sql::Adopt), &[&after, &upto]).await?;
+            client.execute(session.sql(Sql::AdoptTtls), &[&after, &up_to]).await?;
         }
         let now = Instant::now();
-        for row in client.query(session.sql(Sql::Leases), &[&after, &upto]).await? {
+        for row in client.query(session.sql(Sql::RowTtls), &[&after, &up_to]).await? {
             let left_ms: i64 = row.get(1);
-            self.expiry.add(row.get(0), now + Duration::from_millis(left_ms.unsigned_abs()));
+            self.expiry
+                .schedule_row(row.get(0), now + Duration::from_millis(left_ms.unsigned_abs()));
         }
         self.load_leases(session, after).await
     }
 
-    /// Takes up the leases of rows after `after`; from zero on, all.
+    /// Schedules the leases used by rows after `after`, or all leases if `after` is zero.
     async fn load_leases(
         &mut self,
         session: &Session,
@@ -547,7 +572,7 @@ impl Writer {
         let statement = session.sql(Sql::LeasesOfRows);
         for row in session.client.query(statement, &[&after, &self.settled]).await? {
             let left = Duration::from_millis(row.get::<_, i64>(1).unsigned_abs());
-            self.expiry.lease(row.get(0), row.get(2), now + left);
+            self.expiry.schedule_lease(row.get(0), row.get(2), now + left);
         }
         Ok(())
     }
@@ -558,36 +583,39 @@ impl Writer {
         if ids.is_empty() && leases.is_empty() {
             return;
         }
-        match self.end(session, &ids, &leases).await {
-            Ok(()) => self.show(session).await,
-            Err(Fault::Unwritten(why, _) | Fault::Unknown(why)) => {
-                tracing::warn!(error = why, "delete expired keys");
-                let again = now + EXPIRE_RETRY;
-                ids.iter().for_each(|id| self.expiry.add(*id, again));
-                leases.iter().for_each(|(id, end)| self.expiry.lease(*id, *end, again));
+        match self.delete_expired(session, &ids, &leases).await {
+            Ok(()) => self.poll_if_due(session).await,
+            Err(CommitError::RolledBack(why, _) | CommitError::Unknown(why)) => {
+                tracing::warn!(error = why, "cannot delete expired keys");
+                let retry_at = now + EXPIRE_RETRY;
+                ids.iter().for_each(|id| self.expiry.schedule_row(*id, retry_at));
+                leases.iter().for_each(|(id, expires_ms)| {
+                    self.expiry.schedule_lease(*id, *expires_ms, retry_at)
+                });
             }
         }
     }
 
-    async fn end(
+    async fn delete_expired(
         &mut self,
         session: &Session,
         ids: &Vec<i64>,
         leases: &[(LeaseId, i64)],
-    ) -> Result<(), Fault> {
+    ) -> Result<(), CommitError> {
         let rows = session.client.query(session.sql(Sql::NamesOf), &[ids]).await?;
-        let keys: Vec<_> = rows.iter().map(|row| end_of_row(row.get(0), row.get(1))).collect();
-        let ends: Vec<_> = leases.iter().map(|(lease, _)| end_of_lease(*lease)).collect();
-        let unrenewed = ends.iter().zip(leases);
-        let unrenewed = unrenewed.map(|(txn, end)| Job { txn, unrenewed: Some(*end) });
-        let jobs = keys.iter().map(Job::new).chain(unrenewed);
+        let keys: Vec<_> = rows.iter().map(|row| expire_row_txn(row.get(0), row.get(1))).collect();
+        let revokes: Vec<_> = leases.iter().map(|(lease, _)| expire_lease_txn(*lease)).collect();
+        let revoke_jobs = revokes.iter().zip(leases);
+        let revoke_jobs =
+            revoke_jobs.map(|(txn, expires_ms)| Job { txn, expected_expiry: Some(*expires_ms) });
+        let jobs = keys.iter().map(Job::new).chain(revoke_jobs);
         if jobs.clone().next().is_none() {
             return Ok(());
         }
-        let outcomes = self.group(session, jobs).await?;
-        // Another process granted them anew.
-        let lives_on = |outcome: &Outcome| matches!(outcome, Outcome::Failed(_));
-        if outcomes[keys.len()..].iter().any(lives_on) {
+        let outcomes = self.commit_group(session, jobs).await?;
+        // If a revoke failed, another process renewed the lease, so reload the deadlines.
+        let was_renewed = |outcome: &Outcome| matches!(outcome, Outcome::Failed(_));
+        if outcomes[keys.len()..].iter().any(was_renewed) {
             self.load_leases(session, 0).await?;
         }
         Ok(())
@@ -598,37 +626,38 @@ impl Writer {
             return;
         }
         let target = self.compactor.target().0;
-        let stepped = match timeout(STEP_TIMEOUT, step(session, target)).await {
+        let stepped = match timeout(STEP_TIMEOUT, compact_step(session, target)).await {
             Ok(Ok(compacted)) => Ok(compacted),
-            Ok(Err(fault)) => {
+            Ok(Err(failure)) => {
                 roll_back(session).await;
-                Err(fault)
+                Err(failure)
             }
             Err(_) => {
-                self.shared.writing.drop_session();
-                Err(Fault::Unknown("PostgreSQL does not answer".into()))
+                self.shared.write_conn.drop_session();
+                Err(CommitError::Unknown("PostgreSQL is not responding".into()))
             }
         };
         match stepped {
             Ok(compacted) => {
-                let step = compact::Step { compacted: Revision(compacted), is_roomy: false };
-                self.compactor.stepped(step, Instant::now(), busy);
+                let step =
+                    compact::StepOutcome { compacted: Revision(compacted), can_shrink: false };
+                self.compactor.record_step(step, Instant::now(), busy);
             }
-            Err(fault) => {
-                let why = |fault: &Fault| match fault {
-                    Fault::Unwritten(why, _) => unwritten(why),
-                    Fault::Unknown(why) => Error::Unknown(Some(why.clone().into())),
+            Err(failure) => {
+                let to_store_error = |failure: &CommitError| match failure {
+                    CommitError::RolledBack(why, _) => rolled_back(why),
+                    CommitError::Unknown(why) => Error::Unknown(Some(why.clone().into())),
                 };
-                tracing::warn!(error = %why(&fault), "compact the store");
-                self.compactor.failed(&|| why(&fault), now);
+                tracing::warn!(error = %to_store_error(&failure), "cannot compact the store");
+                self.compactor.record_failure(&|| to_store_error(&failure), now);
             }
         }
     }
 }
 
-/// One step of compaction towards `target`; the compact revision after it. kine compares the same
-/// row in its own compaction.
-async fn step(session: &Session, target: i64) -> Result<i64, Fault> {
+/// Compacts one step towards `target` and returns the new compact revision. Like kine, it uses the
+/// compact row to detect concurrent compactions.
+async fn compact_step(session: &Session, target: i64) -> Result<i64, CommitError> {
     let client = &session.client;
     client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
     client.query(session.sql(Sql::Lock), &[]).await?;
@@ -637,12 +666,13 @@ async fn step(session: &Session, target: i64) -> Result<i64, Fault> {
         client.batch_execute("ROLLBACK").await?;
         return Ok(from);
     }
-    let page = client.query_one(session.sql(Sql::Step), &[&from, &target, &STEP_ROWS]).await?;
+    let page =
+        client.query_one(session.sql(Sql::CompactStep), &[&from, &target, &STEP_ROWS]).await?;
     let (n_rows, last): (i64, Option<i64>) = (page.get(0), page.get(1));
     let reached = last.filter(|_| n_rows == STEP_ROWS).unwrap_or(target);
     let moved = client.execute(session.sql(Sql::SetCompacted), &[&from, &reached]).await?;
     if moved == 0 {
-        // Somebody else has compacted meanwhile: the next step starts from there.
+        // Another server compacted in the meantime. The next step starts from its revision.
         client.batch_execute("ROLLBACK").await?;
         return Ok(from);
     }
@@ -650,33 +680,34 @@ async fn step(session: &Session, target: i64) -> Result<i64, Fault> {
     if reached == target {
         client.execute(session.sql(Sql::DeleteLeased), &[]).await?;
     }
-    client.batch_execute("COMMIT").await.map_err(|e| after_commit(&e))?;
+    client.batch_execute("COMMIT").await.map_err(|e| classify_commit_error(&e))?;
     Ok(reached)
 }
 
-/// Nothing is open after this, or the connection is lost, and with it the transaction.
+/// Rolls back any open transaction. If that fails, the connection is lost, which also aborts the
+/// transaction.
 async fn roll_back(session: &Session) {
     if let Err(e) = session.client.batch_execute("ROLLBACK").await {
-        tracing::debug!(error = %error_chain(&e), "roll back");
+        tracing::debug!(error = %error_chain(&e), "cannot roll back");
     }
 }
 
-fn fetched(rows: &[tokio_postgres::Row]) -> Fetched {
+fn parse_log_page(rows: &[tokio_postgres::Row]) -> LogPage {
     let ids = rows.iter().map(|row| row.get(0)).collect();
     let events = rows.iter().map(log_row).filter(|row| record::is_key(row.name));
     let events = events.map(record::LogRow::into_event).collect();
     let compacted = rows.first().map_or(0, |row| row.get(10));
-    Fetched { ids, events, complete: (rows.len() as i64) < ABSORB_ROWS_MAX, compacted }
+    LogPage { ids, events, complete: (rows.len() as i64) < FETCH_ROWS_MAX, compacted }
 }
 
-/// The transaction that ends the life of row `id`.
-fn end_of_row(id: i64, name: &str) -> Txn {
+/// Builds the transaction that deletes an expired key, provided that row `id` is still its newest.
+fn expire_row_txn(id: i64, name: &str) -> Txn {
     let key = Key::from(name);
     let compares = vec![Compare::At(key.clone(), Revision(id))];
     Txn { compares, ops: vec![Op::Delete { key }] }
 }
 
-fn unwritten(why: &str) -> Error {
-    let what = format!("the commit was rolled back ({why})");
-    Error::Unavailable { what, source: None }
+fn rolled_back(why: &str) -> Error {
+    let reason = format!("the commit was rolled back ({why})");
+    Error::Unavailable { reason, source: None }
 }

@@ -5,35 +5,35 @@ use std::sync::atomic::AtomicBool;
 use fp_base::Revision;
 use fp_store::{Error, Store};
 
+use crate::file_identity::DatabaseIdentity;
 use crate::hub::Hub;
 use crate::peers::HeadFile;
-use crate::place::Place;
 use crate::queue::Queue;
 use crate::readers::Readers;
 
-/// What watchers share with the store.
+/// State shared by the store, its threads and its watchers.
 pub(crate) struct Shared {
     pub(crate) hub: Hub,
     pub(crate) queue: Queue,
     pub(crate) readers: Readers,
-    pub(crate) told: HeadFile,
-    pub(crate) place: Place,
-    /// The disk has room for deletes alone, as the writer has found last.
-    pub(crate) is_short: AtomicBool,
+    pub(crate) head_file: HeadFile,
+    pub(crate) identity: DatabaseIdentity,
+    /// Whether the writer's last check found only enough disk space for deletes.
+    pub(crate) is_low_on_space: AtomicBool,
 }
 
 impl Shared {
-    /// The newest revision that any process has acknowledged or shown. The writer is asked to catch
-    /// up with it.
+    /// Returns the newest revision that any process has acknowledged or published, and wakes the
+    /// writer if it needs to catch up.
     pub(crate) fn newest(&self) -> Result<Revision, Error> {
-        let shown = self.hub.head()?;
-        let told = self.told.read().map_err(|e| Error::Unavailable {
-            what: "the newest revision cannot be learnt".into(),
+        let published = self.hub.head()?;
+        let announced = self.head_file.read().map_err(|e| Error::Unavailable {
+            reason: "cannot read the newest revision".into(),
             source: Some(Box::new(e)),
         })?;
-        if told.head > shown {
+        if announced.head > published {
             self.queue.poke();
         }
-        Ok(told.head.max(shown))
+        Ok(announced.head.max(published))
     }
 }

@@ -1,4 +1,4 @@
-//! Rows with their own revisions into an empty SQLite file.
+//! Bulk-loads rows into an empty SQLite database, preserving their revisions.
 
 use std::path::{Path, PathBuf};
 
@@ -14,24 +14,25 @@ use crate::tools::{FREE_ID, SqliteSnapshot, ToolError};
 const INSERT: &str = "INSERT INTO kine (id, name, created, deleted, create_revision, \
      prev_revision, lease, value, old_value) VALUES (?1, ?2, ?3, 0, ?4, 0, ?5, ?6, NULL)";
 
-/// One transaction; dropped before [`SqliteLoad::commit`] it leaves what was there.
+/// A bulk load in a single transaction. Dropping it before [`SqliteLoad::commit`] restores the
+/// previous state.
 pub struct SqliteLoad {
-    writing: Option<(Connection, FileLock)>,
+    connection: Option<(Connection, FileLock)>,
     path: PathBuf,
     existed: bool,
-    kept: bool,
+    committed: bool,
 }
 
 impl SqliteLoad {
     pub fn begin(path: &Path) -> Result<Self, ToolError> {
         let existed = path.exists();
-        // First of all by a look that changes nothing.
-        if std::fs::metadata(path).is_ok_and(|about| about.len() > 0) {
+        // First check that the store is empty, without changing it.
+        if std::fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0) {
             check_empty(path)?;
         }
-        let writing = Some(open::open_alone(path)?);
-        let load = Self { writing, path: path.to_owned(), existed, kept: false };
-        // Nobody else can have written since: the lock is ours.
+        let connection = Some(open::open_exclusive(path)?);
+        let load = Self { connection, path: path.to_owned(), existed, committed: false };
+        // Check again now that the exclusive lock keeps other writers out.
         check_empty(path)?;
         load.write(|conn| {
             conn.execute_batch(
@@ -43,13 +44,13 @@ impl SqliteLoad {
     }
 
     fn write<T>(&self, f: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Result<T, ToolError> {
-        let (conn, _) = self.writing.as_ref().expect("it is taken only by drop");
+        let (conn, _) = self.connection.as_ref().expect("only `drop` takes the connection");
         f(conn).map_err(|e| sqlite_error(&self.path, e).into())
     }
 
-    pub fn rows(&mut self, rows: &[Row]) -> Result<(), ToolError> {
+    pub fn insert_rows(&mut self, rows: &[Row]) -> Result<(), ToolError> {
         if let Some(row) = rows.iter().find(|row| !is_key(&row.key)) {
-            return Err(ToolError::Name(row.key.to_string()));
+            return Err(ToolError::ReservedKey(row.key.to_string()));
         }
         self.write(|conn| {
             let mut insert = conn.prepare_cached(INSERT)?;
@@ -57,7 +58,7 @@ impl SqliteLoad {
                 let created = row.created == row.revision;
                 let create_revision = if created { 0 } else { row.created.0 };
                 let (key, value) = (&*row.key, &*row.value);
-                let lease = row.life.ttl_secs();
+                let lease = row.lifetime.ttl_secs();
                 insert.execute(params![
                     row.revision.0,
                     key,
@@ -71,7 +72,8 @@ impl SqliteLoad {
         })
     }
 
-    /// Nothing before `revision` can be read, and none up to it is given again.
+    /// Commits the load. `revision` becomes the compact revision, and new writes get higher
+    /// revisions.
     pub fn commit(mut self, revision: Revision) -> Result<(), ToolError> {
         self.write(|conn| {
             let free: i64 = conn.query_row(FREE_ID, [], |row| row.get(0))?;
@@ -83,18 +85,18 @@ impl SqliteLoad {
             conn.execute(counter, [revision.0])?;
             conn.execute_batch("COMMIT")
         })?;
-        self.kept = true;
+        self.committed = true;
         Ok(())
     }
 }
 
 fn check_empty(path: &Path) -> Result<(), ToolError> {
-    let there = SqliteSnapshot::open(path)?;
-    match there.page("", "")?.first() {
+    let snapshot = SqliteSnapshot::open(path)?;
+    match snapshot.page("", "")?.first() {
         None => Ok(()),
         Some(row) => Err(ToolError::NotEmpty {
             store: path.display().to_string(),
-            n_keys: there.count("")?,
+            n_keys: snapshot.count("")?,
             first: row.key.to_string(),
         }),
     }
@@ -103,14 +105,14 @@ fn check_empty(path: &Path) -> Result<(), ToolError> {
 impl Drop for SqliteLoad {
     fn drop(&mut self) {
         // The connection rolls back when it closes.
-        let writing = self.writing.take();
-        if let Some((conn, lock)) = writing {
+        let connection = self.connection.take();
+        if let Some((conn, lock)) = connection {
             drop(conn);
-            if !self.kept && !self.existed {
+            if !self.committed && !self.existed {
                 for suffix in ["", "-wal", "-shm"] {
                     let mut path = self.path.as_os_str().to_owned();
                     path.push(suffix);
-                    // One that stays holds no key.
+                    // Best effort. A leftover file contains no keys.
                     let _ = std::fs::remove_file(path);
                 }
             }

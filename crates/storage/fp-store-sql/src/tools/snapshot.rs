@@ -1,4 +1,4 @@
-//! A SQLite file as it was in one moment, beside whoever serves it.
+//! A read-only snapshot of a SQLite store, which may be in use by servers.
 
 use std::path::{Path, PathBuf};
 
@@ -8,23 +8,24 @@ use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension, params};
 
 use crate::open::{OpenError, open_reader, sqlite_error};
-use crate::record::{Newest, is_key};
+use crate::record::{NewestRow, is_key};
 use crate::rows;
-use crate::schema::{self, Unfit};
-use crate::tools::{Checker, Fault, LogLine, PAGE_BYTES, PAGE_ROWS, Tally, ToolError, Usage};
+use crate::schema::{self, SchemaError};
+use crate::tools::{
+    Checker, Inconsistency, PAGE_BYTES, PAGE_ROWS, RawRow, Tally, ToolError, Usage,
+};
 
-/// Which index serves it is SQLite's choice: a file that kine wrote may have other ones.
+/// Leaves the choice of index to SQLite, because a file written by kine may have different indexes.
 const SCAN: &str = "SELECT name, id, deleted FROM kine WHERE name > ?1 AND name >= ?2 \
      AND name < ?3 ORDER BY name, id DESC";
-/// A file that kine wrote has no leases, only times to live.
+/// The lease id is always NULL, because a file written by kine only has TTLs.
 const BY_ID: &str =
     "SELECT id, deleted, created, create_revision, lease, value, NULL FROM kine WHERE id = ?1";
 const SIZES: &str = "SELECT name, deleted, length(value) FROM kine ORDER BY name, id DESC";
-const LINES: &str = "SELECT id, name, created, deleted, create_revision, prev_revision, lease \
+const ALL_ROWS: &str = "SELECT id, name, created, deleted, create_revision, prev_revision, lease \
      FROM kine ORDER BY name, id";
 
-/// One read transaction on a connection that cannot write. Until it is dropped the file's WAL is
-/// not reset.
+/// A transaction on a read-only connection. The WAL cannot be reset until it is dropped.
 pub struct SqliteSnapshot {
     conn: Connection,
     path: PathBuf,
@@ -39,9 +40,9 @@ impl SqliteSnapshot {
         }
         let conn = open_reader(path).map_err(|e| sqlite_error(path, e))?;
         schema::check(&conn).map_err(|e| match e {
-            Unfit::Foreign => OpenError::Foreign { path: path.to_owned() },
-            Unfit::Unknown(what) => OpenError::Schema { path: path.to_owned(), what },
-            Unfit::Sqlite(e) => sqlite_error(path, e),
+            SchemaError::NotKine => OpenError::NotKine { path: path.to_owned() },
+            SchemaError::UnknownLayout(what) => OpenError::Schema { path: path.to_owned(), what },
+            SchemaError::Sqlite(e) => sqlite_error(path, e),
         })?;
         let find = "SELECT 1 FROM sqlite_schema WHERE name = 'kine'";
         let found = conn.query_row(find, [], |_| Ok(())).optional();
@@ -60,8 +61,8 @@ impl SqliteSnapshot {
         f(&self.conn).map_err(|e| sqlite_error(&self.path, e).into())
     }
 
-    /// The head by now.
-    pub fn head_now(&self) -> Result<Revision, ToolError> {
+    /// Returns the store's current head, which may be newer than the snapshot.
+    pub fn current_head(&self) -> Result<Revision, ToolError> {
         let head = open_reader(&self.path).and_then(|conn| rows::head(&conn));
         head.map_err(|e| sqlite_error(&self.path, e).into())
     }
@@ -69,7 +70,7 @@ impl SqliteSnapshot {
     pub fn count(&self, prefix: &str) -> Result<u64, ToolError> {
         self.read(|conn| {
             let mut scan = conn.prepare_cached(SCAN)?;
-            let mut found = scan.query(params!["", prefix, end(prefix)])?;
+            let mut found = scan.query(params!["", prefix, range_end(prefix)])?;
             let (mut name, mut n) = (String::new(), 0);
             while let Some(row) = found.next()? {
                 let next = row.get_ref(0)?.as_str()?;
@@ -83,14 +84,14 @@ impl SqliteSnapshot {
         })
     }
 
-    /// The next live keys after `after`, in order; none is the end.
+    /// Returns the next page of live keys after `after`, in order. An empty page marks the end.
     pub fn page(&self, prefix: &str, after: &str) -> Result<Vec<Row>, ToolError> {
         self.read(|conn| {
             let (mut scan, mut by_id) = (conn.prepare_cached(SCAN)?, conn.prepare_cached(BY_ID)?);
-            let mut found = scan.query(params![after, prefix, end(prefix)])?;
+            let mut found = scan.query(params![after, prefix, range_end(prefix)])?;
             let (mut name, mut page, mut n_bytes) = (String::new(), Vec::new(), 0);
             while let Some(row) = found.next()? {
-                // Of each name the newest comes first; the rest is history.
+                // The newest row of each key comes first. Skip the older ones.
                 let next = row.get_ref(0)?.as_str()?;
                 if next == name {
                     continue;
@@ -99,8 +100,8 @@ impl SqliteSnapshot {
                 if row.get::<_, i64>(2)? != 0 || !is_key(&name) {
                     continue;
                 }
-                let newest = by_id.query_row([row.get::<_, i64>(1)?], Newest::read)?;
-                let row = newest.into_row(&Key::from(&*name)).expect("it is not deleted");
+                let newest = by_id.query_row([row.get::<_, i64>(1)?], NewestRow::read)?;
+                let row = newest.into_row(&Key::from(&*name)).expect("deleted rows were skipped");
                 n_bytes += row.value.len();
                 page.push(row);
                 if page.len() == PAGE_ROWS || n_bytes >= PAGE_BYTES {
@@ -112,10 +113,10 @@ impl SqliteSnapshot {
     }
 
     pub fn usage(&self, n_segments: usize) -> Result<Usage, ToolError> {
-        let bytes_of = |suffix: &str| {
+        let file_size = |suffix: &str| {
             let mut path = self.path.as_os_str().to_owned();
             path.push(suffix);
-            std::fs::metadata(path).map_or(0, |about| about.len())
+            std::fs::metadata(path).map_or(0, |metadata| metadata.len())
         };
         self.read(|conn| {
             let number = |name: &str| {
@@ -124,8 +125,8 @@ impl SqliteSnapshot {
             };
             let page_bytes = number("page_size")?;
             let parts = vec![
-                ("file", bytes_of("")),
-                ("wal", bytes_of("-wal")),
+                ("file", file_size("")),
+                ("wal", file_size("-wal")),
                 ("pages", number("page_count")? * page_bytes),
                 ("freePages", number("freelist_count")? * page_bytes),
             ];
@@ -149,34 +150,37 @@ impl SqliteSnapshot {
         })
     }
 
-    /// Every fault, how many rows there are, and how many live keys.
+    /// Checks the file and all rows. Returns the problems found, the number of rows and the number
+    /// of live keys.
     pub fn check(
         &self,
         progress: &mut dyn FnMut(u64),
-    ) -> Result<(Vec<Fault>, u64, u64), ToolError> {
+    ) -> Result<(Vec<Inconsistency>, u64, u64), ToolError> {
         self.read(|conn| {
             let mut checker = Checker::new(self.head.0, self.compacted.0);
             let mut integrity = conn.prepare("PRAGMA integrity_check")?;
-            let said = integrity.query_map([], |row| row.get::<_, String>(0))?;
-            for what in said.collect::<Result<Vec<_>, _>>()?.into_iter().filter(|s| s != "ok") {
-                let what = format!("SQLite says: {what}");
-                checker.faults.push(Fault { id: None, key: String::new(), what });
+            let findings = integrity.query_map([], |row| row.get::<_, String>(0))?;
+            for message in
+                findings.collect::<Result<Vec<_>, _>>()?.into_iter().filter(|s| s != "ok")
+            {
+                let message = format!("SQLite integrity check: {message}");
+                checker.problems.push(Inconsistency { id: None, key: String::new(), message });
             }
-            let mut lines = conn.prepare(LINES)?;
-            let mut found = lines.query([])?;
+            let mut statement = conn.prepare(ALL_ROWS)?;
+            let mut found = statement.query([])?;
             while let Some(row) = found.next()? {
-                checker.row(line(row)?);
+                checker.add_row(raw_row(row)?);
                 progress(checker.n_rows);
             }
-            checker.end();
-            Ok((checker.faults, checker.n_rows, checker.n_live))
+            checker.finish();
+            Ok((checker.problems, checker.n_rows, checker.n_live))
         })
     }
 }
 
-fn line(row: &rusqlite::Row<'_>) -> rusqlite::Result<LogLine> {
+fn raw_row(row: &rusqlite::Row<'_>) -> rusqlite::Result<RawRow> {
     let number = |i: usize| row.get::<_, Option<i64>>(i).map(|n| n.unwrap_or(0));
-    Ok(LogLine {
+    Ok(RawRow {
         id: number(0)?,
         name: row.get(1)?,
         created: number(2)?,
@@ -187,6 +191,6 @@ fn line(row: &rusqlite::Row<'_>) -> rusqlite::Result<LogLine> {
     })
 }
 
-fn end(prefix: &str) -> Value {
+fn range_end(prefix: &str) -> Value {
     prefix_end(prefix).map_or(Value::Blob(Vec::new()), Value::Text)
 }

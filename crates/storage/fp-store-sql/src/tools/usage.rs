@@ -1,17 +1,17 @@
-//! How much of a store is what.
+//! Breaks down a store's space usage.
 
 use std::collections::BTreeMap;
 
-/// Numbers about a store.
+/// Size statistics for a store.
 #[derive(Clone, Debug, Default)]
 pub struct Usage {
     pub n_rows: u64,
     pub n_keys: u64,
-    /// Of live keys: names and values.
+    /// The total size of the live keys and their values.
     pub live_bytes: u64,
-    /// By the first segments of the keys, most bytes first.
+    /// Usage by key prefix, largest first.
     pub prefixes: Vec<PrefixUsage>,
-    /// What the store takes on its disk, by part: name and bytes.
+    /// The name and size in bytes of each component on disk.
     pub parts: Vec<(&'static str, u64)>,
 }
 
@@ -22,14 +22,14 @@ pub struct PrefixUsage {
     pub bytes: u64,
 }
 
-/// Live keys are added one by one.
+/// Sums up the sizes of live keys by prefix.
 pub struct Tally {
     n_segments: usize,
     by_prefix: BTreeMap<String, (u64, u64)>,
 }
 
 impl Tally {
-    /// Prefixes are the first `n_segments` of a key.
+    /// Creates a tally that groups keys by their first `n_segments` segments.
     pub fn new(n_segments: usize) -> Self {
         Self { n_segments, by_prefix: BTreeMap::new() }
     }
@@ -39,14 +39,15 @@ impl Tally {
         if !self.by_prefix.contains_key(prefix) {
             self.by_prefix.insert(prefix.to_owned(), (0, 0));
         }
-        let (n_keys, bytes) = self.by_prefix.get_mut(prefix).expect("just put there");
+        let (n_keys, bytes) =
+            self.by_prefix.get_mut(prefix).expect("the prefix was inserted above");
         *n_keys += 1;
         *bytes += key.len() as u64 + value_bytes;
     }
 
     pub fn into_usage(self, n_rows: u64, parts: Vec<(&'static str, u64)>) -> Usage {
-        let one = |(prefix, (n_keys, bytes))| PrefixUsage { prefix, n_keys, bytes };
-        let mut prefixes: Vec<_> = self.by_prefix.into_iter().map(one).collect();
+        let to_usage = |(prefix, (n_keys, bytes))| PrefixUsage { prefix, n_keys, bytes };
+        let mut prefixes: Vec<_> = self.by_prefix.into_iter().map(to_usage).collect();
         prefixes.sort_by(|a, b| b.bytes.cmp(&a.bytes).then_with(|| a.prefix.cmp(&b.prefix)));
         let n_keys = prefixes.iter().map(|p| p.n_keys).sum();
         let live_bytes = prefixes.iter().map(|p| p.bytes).sum();
@@ -54,7 +55,8 @@ impl Tally {
     }
 }
 
-/// `/a/b/c/d` by 2 is `/a/b`; what has no more is itself.
+/// Returns the first `n` segments of `key`, or the whole key if it has no more. For `/a/b/c/d` and
+/// 2, that is `/a/b`.
 fn first_segments(key: &str, n: usize) -> &str {
     let from = usize::from(key.starts_with('/'));
     let ends = key.match_indices('/').map(|(at, _)| at).filter(|at| *at >= from);
@@ -66,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn segments() {
+    fn groups_by_leading_segments() {
         assert_eq!(first_segments("/a/b/c/d", 2), "/a/b");
         assert_eq!(first_segments("/a/b", 2), "/a/b");
         assert_eq!(first_segments("a/b/c", 1), "a");

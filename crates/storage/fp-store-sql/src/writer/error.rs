@@ -3,40 +3,40 @@
 use fp_store::Error;
 use rusqlite::ErrorCode;
 
-/// The end of the store.
-pub(super) type Fatal = Box<dyn std::error::Error + Send + Sync>;
+/// An error that stops the store.
+pub(super) type FatalError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a transaction did not end well.
-pub(super) enum Fault {
-    /// Not begun: it was never our turn, or the file is not where it was.
-    NotBegun(String),
-    /// Rolled back: nothing is written.
-    Unwritten(rusqlite::Error),
-    /// It may be written or not.
-    Unknown(Fatal),
+/// A failed transaction.
+pub(super) enum CommitError {
+    /// The write lock was unavailable, or the database file has moved.
+    NotStarted(String),
+    /// Nothing was written.
+    RolledBack(rusqlite::Error),
+    /// The transaction may or may not have committed.
+    Unknown(FatalError),
 }
 
-impl From<rusqlite::Error> for Fault {
+impl From<rusqlite::Error> for CommitError {
     fn from(e: rusqlite::Error) -> Self {
-        Self::Unwritten(e)
+        Self::RolledBack(e)
     }
 }
 
-impl Fault {
-    /// What those are answered who waited for it. One error answers many, and SQLite's cannot be
-    /// cloned.
-    pub(super) fn unwritten(&self) -> Error {
-        let (what, source) = match self {
-            Self::NotBegun(what) => (what.clone(), None),
-            Self::Unwritten(e) if is_full(e) => {
+impl CommitError {
+    /// Builds the error for a waiting caller. The source is converted to a string, because many
+    /// callers need it and SQLite errors cannot be cloned.
+    pub(super) fn to_store_error(&self) -> Error {
+        let (reason, source) = match self {
+            Self::NotStarted(reason) => (reason.clone(), None),
+            Self::RolledBack(e) if is_full(e) => {
                 ("no space is left on its disk".to_owned(), Some(e.to_string().into()))
             }
-            Self::Unwritten(e) => {
+            Self::RolledBack(e) => {
                 (format!("the commit was rolled back ({e})"), Some(e.to_string().into()))
             }
             Self::Unknown(e) => return Error::Unknown(Some(e.to_string().into())),
         };
-        Error::Unavailable { what, source }
+        Error::Unavailable { reason, source }
     }
 }
 

@@ -1,115 +1,122 @@
-//! What others commit: other processes of ours, and programs that are not ours.
+//! Follows the commits of peers and external processes.
 //!
-//! Invariant: watchers are shown commits in order and whole, up to a revision that `head` tells of.
+//! Invariant: commits are published whole and in order, and never beyond the revision in the `head`
+//! file.
 
 use std::time::{Duration, Instant};
 
 use rusqlite::Transaction;
 use rusqlite::TransactionBehavior::Deferred;
 
-use super::Writer;
-use super::error::{Fatal, Fault};
+use super::SqliteWriter;
+use super::error::{CommitError, FatalError};
 use super::statements::Effects;
 use crate::rows;
 
-/// With peers it looks so often even if nobody says a word: one may have been killed between its
-/// commit and its word, and a kine beside us says none. A store without peers does not look, and
-/// rests; it sees what a kine writes when it is asked to read from the table, and when it writes.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The same where no word can be heard.
-const LOOK_EVERY_DEAF: Duration = Duration::from_millis(25);
+/// The poll interval for a store with peers. Polling is needed because a peer may be killed between
+/// its commit and its notification, and kine sends none. A store without peers does not poll. It
+/// notices kine's writes the next time it reads or writes the table.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The poll interval for a store that cannot receive notifications.
+const POLL_INTERVAL_NO_LISTENER: Duration = Duration::from_millis(25);
 
-impl Writer<'_> {
-    pub(super) fn next_look(&self) -> Option<Instant> {
-        match (self.notifier.is_heard(), self.notifier.has_others()) {
+impl SqliteWriter<'_> {
+    pub(super) fn next_poll(&self) -> Option<Instant> {
+        match (self.notifier.has_listener(), self.notifier.has_peers()) {
             (true, false) => None,
-            (true, true) => Some(self.looked + LOOK_EVERY),
-            (false, _) => Some(self.looked + LOOK_EVERY_DEAF),
+            (true, true) => Some(self.last_poll + POLL_INTERVAL),
+            (false, _) => Some(self.last_poll + POLL_INTERVAL_NO_LISTENER),
         }
     }
 
-    /// Looks if it was asked to, or if it is time. `Err` is the end of the store.
-    pub(super) fn follow(&mut self, asked: bool, now: Instant) -> Result<(), Fatal> {
-        let is_time = self.next_look().is_some_and(|at| at <= now);
-        if !asked && !is_time {
+    /// Polls for new commits if that was requested or a poll is due.
+    pub(super) fn follow(&mut self, requested: bool, now: Instant) -> Result<(), FatalError> {
+        let is_due = self.next_poll().is_some_and(|at| at <= now);
+        if !requested && !is_due {
             return Ok(());
         }
-        if is_time {
-            self.notifier.forget_dead();
+        if is_due {
+            self.notifier.remove_dead_peers();
         }
-        self.looked = now;
-        match self.look() {
+        self.last_poll = now;
+        match self.poll() {
             Ok(()) => Ok(()),
-            Err(Fault::Unknown(e)) => Err(e),
-            Err(fault) => {
-                tracing::warn!(error = %fault.unwritten(), "read what others have committed");
+            Err(CommitError::Unknown(e)) => Err(e),
+            Err(failure) => {
+                tracing::warn!(error = %failure.to_store_error(), "cannot read commits by other processes");
                 Ok(())
             }
         }
     }
 
-    /// Shows what others have committed, as far as they have told; a read is enough for that. Of
-    /// what they have not told, they are still in the midst, or they cannot: then it is told here.
-    fn look(&mut self) -> Result<(), Fault> {
-        let unread = |e: std::io::Error| Fault::NotBegun(e.to_string());
-        let told = self.shared.told.read().map_err(unread)?;
-        self.notifier.update(told.n_arrivals);
-        let (mut head, mut turn) = (told.head, None);
+    /// Publishes the commits that other processes have announced, which only requires a read. If
+    /// there are unannounced rows and the write lock is free, their writer is dead or external, so
+    /// we announce them ourselves.
+    fn poll(&mut self) -> Result<(), CommitError> {
+        let read_error = |e: std::io::Error| CommitError::NotStarted(e.to_string());
+        let announced = self.shared.head_file.read().map_err(read_error)?;
+        self.notifier.update(announced.n_joins);
+        let (mut head, mut guard) = (announced.head, None);
         if self.statements.head()? > head {
-            turn = self.turns.try_take().map_err(unread)?;
-            if turn.is_some() {
+            guard = self.write_lock.try_acquire().map_err(read_error)?;
+            if guard.is_some() {
                 head = self.statements.head()?;
             }
         }
         if head > self.head {
             let mut effects = Effects::new(head);
             let snapshot = Transaction::new_unchecked(self.conn, Deferred)?;
-            self.read_others(&mut effects)?;
-            let followed = self.expiry.follow(self.conn, self.head)?;
+            self.read_new_commits(&mut effects)?;
+            let loaded = self.expiry.try_load_after(self.conn, self.head)?;
             drop(snapshot);
-            if !followed {
-                // Leases of a program that is not ours are recorded by a write.
-                drop(turn);
-                let turn = self.turn()?;
-                return self.group(turn, std::iter::empty()).map(drop);
+            if !loaded {
+                // An external process wrote rows with TTLs. Recording their expiry requires a write
+                // transaction.
+                drop(guard);
+                let guard = self.acquire_write_lock()?;
+                return self.commit_group(guard, std::iter::empty()).map(drop);
             }
-            if let Some(turn) = &turn {
-                self.shared.told.advance(turn, head).map_err(|e| Fault::Unknown(e.into()))?;
+            if let Some(guard) = &guard {
+                self.shared
+                    .head_file
+                    .advance(guard, head)
+                    .map_err(|e| CommitError::Unknown(e.into()))?;
             }
-            self.show(effects);
+            self.publish(effects);
         }
-        if turn.take().is_some() {
-            self.notifier.ring();
+        if guard.take().is_some() {
+            self.notifier.notify();
         }
         Ok(())
     }
 
-    /// Begins a group of writes with what others have committed since.
-    pub(super) fn absorb(&mut self) -> rusqlite::Result<Effects> {
+    /// Reads the commits of other processes at the start of a group, and returns them as its
+    /// initial effects.
+    pub(super) fn catch_up(&mut self) -> rusqlite::Result<Effects> {
         let mut effects = Effects::new(self.statements.head()?);
         if effects.head > self.head {
-            self.read_others(&mut effects)?;
-            self.expiry.absorb(self.conn, self.head)?;
+            self.read_new_commits(&mut effects)?;
+            self.expiry.adopt_after(self.conn, self.head)?;
         }
         Ok(effects)
     }
 
-    fn read_others(&mut self, effects: &mut Effects) -> rusqlite::Result<()> {
-        // While this process stood still they may have forgotten some of it again.
-        let is_whole = rows::compact_revision(self.conn)? <= self.head;
+    fn read_new_commits(&mut self, effects: &mut Effects) -> rusqlite::Result<()> {
+        // Some of these commits may have been compacted while this process was stalled.
+        let is_intact = rows::compact_revision(self.conn)? <= self.head;
         let batch = rows::read_log(self.conn, "", self.head, effects.head)?;
-        if is_whole && batch.progress == effects.head {
+        if is_intact && batch.progress == effects.head {
             effects.events = batch.events;
         } else {
-            effects.skips = true;
+            effects.is_incomplete = true;
         }
         Ok(())
     }
 
-    /// Shows watchers everything up to the head.
-    pub(super) fn show(&mut self, effects: Effects) {
+    /// Publishes everything up to `effects.head` to watchers.
+    pub(super) fn publish(&mut self, effects: Effects) {
         self.head = effects.head;
-        match effects.skips {
+        match effects.is_incomplete {
             true => self.shared.hub.skip_to(effects.head),
             false => self.shared.hub.publish(effects.events, effects.head),
         }

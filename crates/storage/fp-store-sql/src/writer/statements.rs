@@ -1,19 +1,22 @@
-//! What a transaction writes: compares are looked at, rows inserted, leases granted and ended.
+//! Applies a transaction to SQLite: evaluates compares, inserts rows, and grants and revokes
+//! leases.
 //!
-//! Invariant: everything happens in the caller's open transaction; what is to be done after its
-//! commit is in [`Effects`].
+//! Invariant: everything runs in the caller's open transaction. Changes that must wait for the
+//! commit are collected in [`Effects`].
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{Compare, Event, EventKind, Key, LeaseId, LeaseIs, Life, Op, Outcome, Row, Txn};
+use fp_store::{
+    Compare, Event, EventKind, Key, LeaseId, LeaseState, Lifetime, Op, Outcome, Row, Txn,
+};
 use rusqlite::{Connection, OptionalExtension, Statement, params};
 
-use crate::record::{COMPACT_KEY, Job, LeaseRow, Newest, is_key};
+use crate::record::{COMPACT_KEY, Job, LeaseRow, NewestRow, is_key};
 use crate::{expiry, rows};
 
-/// The statements of a write, prepared once.
+/// The writer's prepared statements.
 pub(super) struct Statements<'c> {
     pub(super) begin: Statement<'c>,
     pub(super) commit: Statement<'c>,
@@ -28,7 +31,7 @@ pub(super) struct Statements<'c> {
     insert_expiry: Statement<'c>,
     delete_expiry: Statement<'c>,
     lease: Statement<'c>,
-    keys_under: Statement<'c>,
+    lease_keys: Statement<'c>,
     grant: Statement<'c>,
     revoke: Statement<'c>,
     insert_leased: Statement<'c>,
@@ -54,7 +57,7 @@ impl<'c> Statements<'c> {
                 .prepare("INSERT OR REPLACE INTO fp_expiry (id, expires_ms) VALUES (?1, ?2)")?,
             delete_expiry: conn.prepare("DELETE FROM fp_expiry WHERE id = ?1")?,
             lease: conn.prepare(rows::LEASE)?,
-            keys_under: conn.prepare(rows::KEYS_UNDER)?,
+            lease_keys: conn.prepare(rows::LEASE_KEYS)?,
             grant: conn.prepare(
                 "INSERT OR REPLACE INTO fp_lease (id, ttl_secs, expires_ms) VALUES (?1, ?2, ?3)",
             )?,
@@ -71,7 +74,7 @@ impl<'c> Statements<'c> {
 
     pub(super) fn apply(
         &mut self,
-        Job { txn, unrenewed }: Job<'_>,
+        Job { txn, expected_expiry: unrenewed }: Job<'_>,
         effects: &mut Effects,
     ) -> rusqlite::Result<Outcome> {
         if !self.all_hold(txn, unrenewed)? {
@@ -84,7 +87,7 @@ impl<'c> Statements<'c> {
         let mut revisions = Vec::with_capacity(txn.ops.len());
         for op in &txn.ops {
             match op {
-                Op::Put { key, value, life } => {
+                Op::Put { key, value, lifetime: life } => {
                     revisions.extend(self.write(key, Some((value, *life)), effects)?);
                 }
                 Op::Delete { key } => revisions.extend(self.write(key, None, effects)?),
@@ -92,11 +95,11 @@ impl<'c> Statements<'c> {
                     let secs = ttl_secs.get();
                     let expires_ms = effects.now_ms.saturating_add(i64::from(secs) * 1000);
                     self.grant.execute(params![lease, secs, expires_ms])?;
-                    let end = effects.now + Duration::from_secs(secs.into());
-                    effects.leases.push((*lease, expires_ms, end));
+                    let deadline = effects.now + Duration::from_secs(secs.into());
+                    effects.leases.push((*lease, expires_ms, deadline));
                 }
                 Op::Revoke { lease } => {
-                    let keys = self.keys_under.query_map([lease], |row| row.get::<_, String>(0))?;
+                    let keys = self.lease_keys.query_map([lease], |row| row.get::<_, String>(0))?;
                     for key in keys.collect::<rusqlite::Result<Vec<_>>>()? {
                         revisions.extend(self.write(&key.into(), None, effects)?);
                     }
@@ -110,20 +113,26 @@ impl<'c> Statements<'c> {
         Ok(Outcome::Committed(revisions))
     }
 
-    fn all_hold(&mut self, txn: &Txn, unrenewed: Option<(LeaseId, i64)>) -> rusqlite::Result<bool> {
+    fn all_hold(
+        &mut self,
+        txn: &Txn,
+        expected_expiry: Option<(LeaseId, i64)>,
+    ) -> rusqlite::Result<bool> {
         for compare in &txn.compares {
             if !self.holds(compare)? {
                 return Ok(false);
             }
         }
-        for lease in txn.ops.iter().filter_map(Op::needs_lease) {
+        for lease in txn.ops.iter().filter_map(Op::required_lease) {
             if self.lease(lease)?.is_none() {
                 return Ok(false);
             }
         }
-        match unrenewed {
+        match expected_expiry {
             None => Ok(true),
-            Some((id, end)) => Ok(self.lease(id)?.is_some_and(|lease| lease.expires_ms == end)),
+            Some((id, expires_ms)) => {
+                Ok(self.lease(id)?.is_some_and(|lease| lease.expires_ms == expires_ms))
+            }
         }
     }
 
@@ -133,8 +142,8 @@ impl<'c> Statements<'c> {
 
     fn holds(&mut self, compare: &Compare) -> rusqlite::Result<bool> {
         match compare {
-            Compare::Absent(key) => Ok(self.live_at(key)?.is_none()),
-            Compare::At(key, at) => Ok(self.live_at(key)? == Some(*at)),
+            Compare::Absent(key) => Ok(self.live_revision(key)?.is_none()),
+            Compare::At(key, at) => Ok(self.live_revision(key)? == Some(*at)),
             Compare::Unchanged { from, end, since } => {
                 let compacted: Option<i64> =
                     self.compacted.query_row([COMPACT_KEY], |row| row.get(0))?;
@@ -142,48 +151,52 @@ impl<'c> Statements<'c> {
                 let written = self.written_since.exists(params![since.0, range.from, range.end])?;
                 Ok(!written && since.0 >= compacted.unwrap_or(0))
             }
-            Compare::Lease(id, is) => Ok(self.lease(*id)?.is_some() == (*is == LeaseIs::There)),
+            Compare::Lease(id, expected) => {
+                Ok(self.lease(*id)?.is_some() == (*expected == LeaseState::Present))
+            }
         }
     }
 
-    /// The revision of the key's last write, if the key is live.
-    fn live_at(&mut self, key: &Key) -> rusqlite::Result<Option<Revision>> {
+    /// Returns the revision of the key's last write, if the key is live.
+    fn live_revision(&mut self, key: &Key) -> rusqlite::Result<Option<Revision>> {
         let read = |row: &rusqlite::Row<'_>| Ok((row.get(0)?, row.get::<_, i64>(1)? == 0));
         let newest = self.newest_id.query_row([&**key], read).optional()?;
         Ok(newest.filter(|(_, live)| *live).map(|(id, _)| Revision(id)))
     }
 
-    pub(super) fn newest(&mut self, key: &Key) -> rusqlite::Result<Option<Newest>> {
-        self.newest.query_row([&**key], Newest::read).optional()
+    pub(super) fn newest(&mut self, key: &Key) -> rusqlite::Result<Option<NewestRow>> {
+        self.newest.query_row([&**key], NewestRow::read).optional()
     }
 
-    /// Inserts the row of a put, or of a delete, and returns its revision; `None` for a delete of
-    /// what is not there.
+    /// Inserts the row for a put or a delete and returns its revision. Returns `None` when deleting
+    /// a missing key.
     fn write(
         &mut self,
         key: &Key,
-        put: Option<(&Bytes, Life)>,
+        put: Option<(&Bytes, Lifetime)>,
         effects: &mut Effects,
     ) -> rusqlite::Result<Option<Revision>> {
         let revision = effects.head.next();
         let last = self.newest(key)?;
         let previous_id = last.as_ref().map_or(0, |last| last.id);
         let live = last.filter(|last| !last.deleted);
-        if live.as_ref().is_some_and(|live| matches!(live.life, Life::Secs(_))) {
+        if live.as_ref().is_some_and(|live| matches!(live.lifetime, Lifetime::Secs(_))) {
             self.delete_expiry.execute([previous_id])?;
         }
         let event = match (put, live) {
-            (Some((value, life)), live) => {
+            (Some((value, lifetime)), live) => {
                 let created = live.as_ref().map_or(revision, |live| live.created);
                 let kind = if live.is_some() { EventKind::Updated } else { EventKind::Created };
-                let row = Row { key: key.clone(), value: value.clone(), revision, created, life };
+                let row =
+                    Row { key: key.clone(), value: value.clone(), revision, created, lifetime };
                 let previous_revision =
                     live.as_ref().map_or(Revision::ZERO, |_| Revision(previous_id));
                 Event { kind, row, previous: live.map(|live| live.value), previous_revision }
             }
             (None, Some(live)) => {
-                let (value, created, life) = (live.value.clone(), live.created, Life::Forever);
-                let row = Row { key: key.clone(), value, revision, created, life };
+                let (value, created, lifetime) =
+                    (live.value.clone(), live.created, Lifetime::Forever);
+                let row = Row { key: key.clone(), value, revision, created, lifetime };
                 let previous_revision = Revision(previous_id);
                 Event {
                     kind: EventKind::Deleted,
@@ -194,9 +207,9 @@ impl<'c> Statements<'c> {
             }
             (None, None) => return Ok(None),
         };
-        let lease_secs = match event.row.life {
-            Life::Forever => 0,
-            Life::Secs(n) => {
+        let lease_secs = match event.row.lifetime {
+            Lifetime::Forever => 0,
+            Lifetime::Secs(n) => {
                 let secs = i64::from(n.get());
                 let expires_ms = effects.now_ms.saturating_add(secs * 1000);
                 self.insert_expiry.execute([revision.0, expires_ms])?;
@@ -204,7 +217,7 @@ impl<'c> Statements<'c> {
                 effects.expiries.push((revision.0, effects.now + ttl));
                 secs
             }
-            Life::Lease(id) => {
+            Lifetime::Lease(id) => {
                 self.insert_leased.execute([revision.0, id])?;
                 self.lease(id)?.map_or(0, |lease| lease.ttl_secs)
             }
@@ -215,8 +228,8 @@ impl<'c> Statements<'c> {
         Ok(Some(revision))
     }
 
-    /// The columns as kine writes them: a create has `create_revision` 0 and is known by `created`;
-    /// a delete has no value of its own.
+    /// Inserts a row using kine's conventions: a create sets `created` and has `create_revision` 0,
+    /// and a delete has no `value`.
     fn insert_row(
         &mut self,
         event: &Event,
@@ -239,10 +252,12 @@ impl<'c> Statements<'c> {
         Ok(())
     }
 
-    /// The transaction that ends the lease of row `id`, if the row is still there.
-    pub(super) fn expire(&mut self, id: i64) -> rusqlite::Result<Option<Txn>> {
-        let name =
-            self.name_of.query_row([id], |row| rows::name_in(row, 0).map(Key::from)).optional()?;
+    /// Builds the transaction that deletes the expired row `id`, if that row still exists.
+    pub(super) fn expire_row_txn(&mut self, id: i64) -> rusqlite::Result<Option<Txn>> {
+        let name = self
+            .name_of
+            .query_row([id], |row| rows::read_name(row, 0).map(Key::from))
+            .optional()?;
         Ok(name.filter(|name| is_key(name)).map(|key| {
             let compares = vec![Compare::At(key.clone(), Revision(id))];
             Txn { compares, ops: vec![Op::Delete { key }] }
@@ -250,26 +265,27 @@ impl<'c> Statements<'c> {
     }
 }
 
-/// What a group of transactions does beside its rows, done after the commit.
+/// The in-memory changes to apply after a group has committed.
 pub(super) struct Effects {
     pub(super) now: Instant,
     now_ms: i64,
     /// The newest revision so far.
     pub(super) head: Revision,
     pub(super) events: Vec<Event>,
-    /// Rows that expire.
+    /// The ids and deadlines of new rows with a TTL.
     pub(super) expiries: Vec<(i64, Instant)>,
-    /// Leases that were granted, their ends in milliseconds since 1970, and when that is.
+    /// The granted leases, each with its `expires_ms` and deadline.
     pub(super) leases: Vec<(LeaseId, i64, Instant)>,
-    /// Others have committed more than `events` holds: watchers read it from the table.
-    pub(super) skips: bool,
+    /// Whether `events` lacks some commits by other processes, so that watchers must read the
+    /// table.
+    pub(super) is_incomplete: bool,
 }
 
 impl Effects {
-    /// Of a group that begins now, at `head`.
+    /// Creates empty effects for a group that starts at `head`.
     pub(super) fn new(head: Revision) -> Self {
         let (now, now_ms) = (Instant::now(), expiry::wall_ms());
         let (events, expiries, leases) = (Vec::new(), Vec::new(), Vec::new());
-        Self { now, now_ms, head, events, skips: false, expiries, leases }
+        Self { now, now_ms, head, events, is_incomplete: false, expiries, leases }
     }
 }

@@ -1,5 +1,5 @@
-//! What goes wrong: a server that ends, a connection that is cut at the worst moment, a server that
-//! is not what it was.
+//! Tests server crashes, connections cut during a commit, and servers that lose writes or become
+//! standbys.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,10 +10,10 @@ use fp_store_sql::PostgresStore;
 use test_servers::postgres::{self, Cluster};
 use test_servers::proxy::Proxy;
 
-use crate::{PATIENCE, dsn, events_up_to, open, put, raw, try_put, tuning, watch};
+use crate::{TIMEOUT, dsn, events_up_to, open, put, raw_client, try_put, tuning, watch};
 
-/// The first write that is not refused.
-async fn put_once_up(store: &PostgresStore, key: &str, value: &str) -> Revision {
+/// Retries a put until the store is available.
+async fn put_with_retry(store: &PostgresStore, key: &str, value: &str) -> Revision {
     let trying = async {
         loop {
             match try_put(store, key, value).await {
@@ -23,12 +23,13 @@ async fn put_once_up(store: &PostgresStore, key: &str, value: &str) -> Revision 
             }
         }
     };
-    tokio::time::timeout(PATIENCE, trying).await.expect("it comes back")
+    tokio::time::timeout(TIMEOUT, trying).await.expect("the store should recover")
 }
 
-/// The server crashes and comes back: what was acknowledged is there, and told once.
+/// After a server crash and restart, every acknowledged write is delivered to watchers exactly
+/// once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_of_the_server_loses_nothing() {
+async fn server_crash_loses_nothing() {
     let cluster = Arc::new(Cluster::start(&[]));
     let store = open(&cluster.fresh_database()).await;
     let start = put(&store, "/start", "").await;
@@ -36,43 +37,47 @@ async fn a_crash_of_the_server_loses_nothing() {
     let writer = tokio::spawn({
         let store = store.clone();
         async move {
-            let (mut acknowledged, mut n_refused) = (Vec::new(), 0);
+            let (mut acknowledged, mut n_failed) = (Vec::new(), 0);
             for i in 0.. {
                 match try_put(&store, "/a", &i.to_string()).await {
                     Ok(revision) => acknowledged.push((revision, i.to_string())),
-                    Err(Error::Unavailable { .. } | Error::Unknown(_)) => n_refused += 1,
+                    Err(Error::Unavailable { .. } | Error::Unknown(_)) => n_failed += 1,
                     Err(e) => panic!("{e}"),
                 }
-                // Some before the crash, some after it.
-                if n_refused > 0
+                // Stop at the first successful write after the crash.
+                if n_failed > 0
                     && acknowledged.last().is_some_and(|(_, last)| *last == i.to_string())
                 {
                     return acknowledged;
                 }
                 tokio::task::yield_now().await;
             }
-            unreachable!("the loop has no end")
+            unreachable!("the loop only exits by returning")
         }
     });
     let crash = cluster.clone();
     put(&store, "/b", "").await;
-    tokio::task::spawn_blocking(move || crash.down()).await.expect("it ends");
+    tokio::task::spawn_blocking(move || crash.down()).await.expect("crash the server");
     assert!(matches!(store.head().await, Err(Error::Unavailable { .. })));
     let back = cluster.clone();
-    tokio::task::spawn_blocking(move || back.up()).await.expect("it starts");
-    let acknowledged = writer.await.expect("the writer ends");
-    let last = acknowledged.last().expect("there are some").0;
+    tokio::task::spawn_blocking(move || back.up()).await.expect("restart the server");
+    let acknowledged = writer.await.expect("join the writer");
+    let last = acknowledged.last().expect("some writes were acknowledged").0;
     let events = events_up_to(&mut watcher, last).await;
     assert!(events.is_sorted_by(|a, b| a.row.revision < b.row.revision));
     for (revision, value) in acknowledged {
-        let told = events.iter().find(|event| event.row.revision == revision).expect("it is told");
-        assert_eq!(told.row.value, value);
+        let delivered = events
+            .iter()
+            .find(|event| event.row.revision == revision)
+            .expect("the write has an event");
+        assert_eq!(delivered.row.value, value);
     }
 }
 
-/// The answer to a COMMIT is lost: the outcome is unknown, and the watch tells the truth once.
+/// If the response to a COMMIT is lost, the outcome is unknown. The watch delivers the write once
+/// if it was committed.
 #[tokio::test]
-async fn a_lost_answer_is_unknown() {
+async fn lost_commit_response_is_unknown() {
     let url = postgres::fresh_database();
     let port = postgres::shared().port;
     let proxy = Proxy::start(port).await;
@@ -86,7 +91,7 @@ async fn a_lost_answer_is_unknown() {
         let unknown = try_put(&store, "/a", &i.to_string()).await;
         assert!(matches!(unknown, Err(Error::Unknown(_))), "{unknown:?}");
         let next = format!("after {i}");
-        put_once_up(&store, "/a", &next).await;
+        put_with_retry(&store, "/a", &next).await;
         expected.extend(is_written.then(|| i.to_string()));
         expected.push(next);
     }
@@ -97,9 +102,9 @@ async fn a_lost_answer_is_unknown() {
     assert_eq!(values, expected);
 }
 
-/// Sessions are ended over and over while two stores write: all that is acknowledged is there.
+/// Repeatedly terminating sessions while two stores write loses no acknowledged write.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sessions_may_end_at_any_time() {
+async fn survives_terminated_sessions() {
     let url = postgres::fresh_database();
     let stores = [open(&url).await, open(&url).await];
     let start = put(&stores[0], "/start", "").await;
@@ -121,34 +126,33 @@ async fn sessions_may_end_at_any_time() {
             acknowledged
         })
     });
-    let client = raw(&url).await;
-    let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() \
+    let client = raw_client(&url).await;
+    let terminate = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() \
          AND datname = current_database() AND application_name = 'ferroplane'";
     for i in 1..=6 {
         let n = format!("SELECT count(*) FROM kine HAVING count(*) > {}", 20 * i);
         while client.query_opt(&n, &[]).await.expect("count").is_none() {
             tokio::task::yield_now().await;
         }
-        client.batch_execute(end).await.expect("end the sessions");
+        client.batch_execute(terminate).await.expect("terminate the sessions");
     }
     let mut acknowledged = Vec::new();
     for writer in writers {
-        acknowledged.extend(writer.await.expect("the writer ends"));
+        acknowledged.extend(writer.await.expect("join the writer"));
     }
     acknowledged.sort();
     let n_distinct = acknowledged.windows(2).filter(|pair| pair[0] != pair[1]).count() + 1;
     assert_eq!(n_distinct, acknowledged.len());
-    let last = put_once_up(&stores[0], "/end", "").await;
+    let last = put_with_retry(&stores[0], "/end", "").await;
     let one = events_up_to(&mut watchers[0], last).await;
     let two = events_up_to(&mut watchers[1], last).await;
     assert_eq!(one, two);
-    let told: Vec<_> = one.iter().map(|event| event.row.revision).collect();
-    assert!(told.is_sorted_by(|a, b| a < b));
-    assert!(acknowledged.iter().all(|revision| told.binary_search(revision).is_ok()));
+    let delivered: Vec<_> = one.iter().map(|event| event.row.revision).collect();
+    assert!(delivered.is_sorted_by(|a, b| a < b));
+    assert!(acknowledged.iter().all(|revision| delivered.binary_search(revision).is_ok()));
 }
 
-/// A server whose commits are not durable by default is told to make ours so, in every session
-/// before its first commit.
+/// If `synchronous_commit` is off by default, every session enables it before its first commit.
 #[tokio::test]
 async fn commits_are_durable_whatever_the_default() {
     let settings = ["synchronous_commit=off", "log_statement=all", "log_line_prefix=%p|"];
@@ -157,21 +161,21 @@ async fn commits_are_durable_whatever_the_default() {
     put(&store, "/a", "1").await;
     store.close().await;
     cluster.shut_down();
-    let log = std::fs::read_to_string(cluster.folder().join("log")).expect("read the log");
+    let log = std::fs::read_to_string(cluster.dir().join("log")).expect("read the log");
     let session = |line: &str| line.split('|').next().unwrap_or_default().to_owned();
-    let first = |what: &str, pid: &str| {
-        log.lines().position(|line| line.contains(what) && session(line) == pid)
+    let first = |text: &str, pid: &str| {
+        log.lines().position(|line| line.contains(text) && session(line) == pid)
     };
     let writers: Vec<_> =
         log.lines().filter(|line| line.contains("INSERT INTO kine (id")).map(session).collect();
     assert!(!writers.is_empty(), "{log}");
     for pid in writers {
-        let set = first("SET synchronous_commit = on", &pid).expect("it is set");
-        assert!(set < first("INSERT INTO kine (id", &pid).expect("it inserts"));
+        let set = first("SET synchronous_commit = on", &pid).expect("the log contains the SET");
+        assert!(set < first("INSERT INTO kine (id", &pid).expect("the log contains the INSERT"));
     }
 }
 
-/// A standby is refused, and not used when the server has become one.
+/// The store rejects a standby at startup, and stops using a server that becomes one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_standby_is_never_used() {
     let cluster = Cluster::start(&[]);
@@ -179,45 +183,48 @@ async fn a_standby_is_never_used() {
     let store = open(&url).await;
     put(&store, "/a", "1").await;
     cluster.shut_down();
-    cluster.hand_over("data/standby.signal", "");
+    cluster.write_private_file("data/standby.signal", "");
     cluster.up();
     assert!(
-        raw(&url)
+        raw_client(&url)
             .await
             .query_one("SELECT pg_is_in_recovery()", &[])
             .await
-            .expect("ask")
+            .expect("query")
             .get::<_, bool>(0)
     );
     assert!(matches!(store.head().await, Err(Error::Unavailable { .. })));
     assert!(matches!(try_put(&store, "/a", "2").await, Err(Error::Unavailable { .. })));
     assert!(matches!(store.get("/a", Revision::ZERO).await, Err(Error::Unavailable { .. })));
-    let refused = PostgresStore::open(dsn(&url), tuning(0)).await.err().expect("it is a standby");
-    assert!(refused.to_string().contains("it is a standby"), "{refused}");
+    let error = PostgresStore::open(dsn(&url), tuning(0))
+        .await
+        .err()
+        .expect("a standby should be rejected");
+    assert!(error.to_string().contains("it is a standby"), "{error}");
 }
 
-/// A server that comes back without what it acknowledged is not gone on with: its revisions would
-/// be given out twice.
+/// The store stops if the server has lost acknowledged writes, because their revisions would be
+/// reused.
 #[tokio::test]
-async fn lost_writes_end_the_store() {
+async fn lost_writes_stop_the_store() {
     let url = postgres::fresh_database();
     let store = open(&url).await;
     put(&store, "/a", "1").await;
     put(&store, "/a", "2").await;
-    let client = raw(&url).await;
+    let client = raw_client(&url).await;
     let lose = "DELETE FROM kine WHERE id = (SELECT max(id) FROM kine); \
          SELECT setval('kine_id_seq', (SELECT max(id) FROM kine)); \
          SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() \
          AND datname = current_database()";
     client.batch_execute(lose).await.expect("lose a row");
-    let ended = async {
+    let stopped = async {
         loop {
             match try_put(&store, "/a", "3").await {
-                Err(Error::Unavailable { what, .. }) if what.contains("lost") => return,
-                Ok(revision) => panic!("{revision} is given out again"),
+                Err(Error::Unavailable { reason: what, .. }) if what.contains("lost") => return,
+                Ok(revision) => panic!("revision {revision} was reused"),
                 Err(_) => tokio::task::yield_now().await,
             }
         }
     };
-    tokio::time::timeout(PATIENCE, ended).await.expect("it ends");
+    tokio::time::timeout(TIMEOUT, stopped).await.expect("the store should stop");
 }

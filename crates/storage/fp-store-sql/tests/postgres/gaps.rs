@@ -1,5 +1,5 @@
-//! Ids that come late or never, under load: who watches misses nothing, and waits only for a writer
-//! that stands still with an id in its hands. `GAP_SECS` says for how long (3 by default).
+//! A load test with ids that are committed late or never. Watchers must miss nothing, and only wait
+//! for a stalled writer that holds an id. `GAP_SECS` sets the duration (default 3).
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,35 +11,35 @@ use parking_lot::Mutex;
 use test_servers::postgres;
 use tokio::time::{Instant, interval, sleep, timeout};
 
-use crate::beside::{execute, insert};
-use crate::{PATIENCE, open, put, raw, watch};
+use crate::peers::{execute, insert};
+use crate::{TIMEOUT, open, put, raw_client, watch};
 
-/// 500 writes a second of all together.
-const OURS: usize = 4;
-const OURS_EVERY: Duration = Duration::from_millis(10);
-const BESIDE: usize = 2;
-const BESIDE_EVERY: Duration = Duration::from_millis(20);
-/// Of ten inserts of the programs beside us so many are rolled back.
-const FAILING_OF_TEN: usize = 3;
+/// Together, all writers attempt 500 writes per second.
+const STORE_WRITERS: usize = 4;
+const STORE_INTERVAL: Duration = Duration::from_millis(10);
+const EXTERNAL_WRITERS: usize = 2;
+const EXTERNAL_INTERVAL: Duration = Duration::from_millis(20);
+/// How many out of ten external inserts are rolled back.
+const ROLLBACKS_PER_TEN: usize = 3;
 const STALL: Duration = Duration::from_secs(2);
 
 /// When each write was acknowledged.
-type Written = Arc<Mutex<HashMap<String, Instant>>>;
+type AckTimes = Arc<Mutex<HashMap<String, Instant>>>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn gaps_lose_nothing_and_hold_up_little() {
+async fn gaps_lose_no_events_under_load() {
     let secs = std::env::var("GAP_SECS").ok().map_or(3, |n| n.parse().expect("a number"));
     let url = postgres::fresh_database();
     let (store, other) = (open(&url).await, open(&url).await);
     let start = put(&store, "/start", "").await;
     let mut watcher = watch(&other, start.next()).await;
-    let written = Written::default();
+    let written = AckTimes::default();
     let end = Instant::now() + Duration::from_secs(secs);
     let mut tasks = Vec::new();
-    for task in 0..OURS {
+    for task in 0..STORE_WRITERS {
         let (store, written) = (store.clone(), written.clone());
         tasks.push(tokio::spawn(async move {
-            let mut ticks = interval(OURS_EVERY);
+            let mut ticks = interval(STORE_INTERVAL);
             for n in 0.. {
                 ticks.tick().await;
                 if Instant::now() > end {
@@ -51,10 +51,10 @@ async fn gaps_lose_nothing_and_hold_up_little() {
             }
         }));
     }
-    for task in 0..BESIDE {
-        let (client, written) = (raw(&url).await, written.clone());
+    for task in 0..EXTERNAL_WRITERS {
+        let (client, written) = (raw_client(&url).await, written.clone());
         tasks.push(tokio::spawn(async move {
-            let mut ticks = interval(BESIDE_EVERY);
+            let mut ticks = interval(EXTERNAL_INTERVAL);
             for n in 0.. {
                 ticks.tick().await;
                 if Instant::now() > end {
@@ -63,7 +63,7 @@ async fn gaps_lose_nothing_and_hold_up_little() {
                 let key = format!("/beside/{task}/{n}");
                 execute(&client, "BEGIN").await;
                 insert(&client, &key).await;
-                if n % 10 < FAILING_OF_TEN {
+                if n % 10 < ROLLBACKS_PER_TEN {
                     execute(&client, "ROLLBACK").await;
                 } else {
                     execute(&client, "COMMIT").await;
@@ -72,59 +72,67 @@ async fn gaps_lose_nothing_and_hold_up_little() {
             }
         }));
     }
-    let odd = raw(&url).await;
+    let stalling_client = raw_client(&url).await;
     let stalled = tokio::spawn({
         let written = written.clone();
         async move {
             sleep(Duration::from_secs(secs) / 6).await;
             let jump = "SELECT setval('kine_id_seq', last_value + 1000000) FROM kine_id_seq";
-            execute(&odd, jump).await;
+            execute(&stalling_client, jump).await;
             sleep(Duration::from_secs(secs) / 6).await;
-            let began = Instant::now();
-            execute(&odd, "BEGIN").await;
-            insert(&odd, "/stalled").await;
+            let started = Instant::now();
+            execute(&stalling_client, "BEGIN").await;
+            insert(&stalling_client, "/stalled").await;
             sleep(STALL).await;
-            execute(&odd, "COMMIT").await;
+            execute(&stalling_client, "COMMIT").await;
             written.lock().insert("/stalled".to_owned(), Instant::now());
-            (began, Instant::now())
+            (started, Instant::now())
         }
     });
-    let seen = tokio::spawn(async move { see(&mut *watcher).await });
+    let seen = tokio::spawn(async move { record_arrivals(&mut *watcher).await });
     for task in tasks {
-        task.await.expect("a writer ends");
+        task.await.expect("join the writer");
     }
-    let (began, ended) = stalled.await.expect("the stalled one ends");
+    let (started, ended) = stalled.await.expect("join the stalled writer");
     put(&store, "/end", "").await;
-    let seen = seen.await.expect("the watch goes on");
+    let seen = seen.await.expect("join the watcher");
     let written = written.lock().clone();
-    assert_eq!(seen.len(), written.len(), "each once, and no other");
+    assert_eq!(seen.len(), written.len(), "one event per write");
     let mut lags: Vec<Duration> = Vec::new();
     for (key, acknowledged) in written.iter() {
-        let seen = *seen.get(key).unwrap_or_else(|| panic!("{key} is missed"));
-        if *acknowledged < began || *acknowledged > ended + OURS_EVERY {
+        let seen = *seen.get(key).unwrap_or_else(|| panic!("the watcher missed {key}"));
+        if *acknowledged < started || *acknowledged > ended + STORE_INTERVAL {
             lags.push(seen.saturating_duration_since(*acknowledged));
         }
     }
     lags.sort_unstable();
     let at = |percent: usize| lags[(lags.len() - 1) * percent / 100];
     println!(
-        "{} writes in {secs} s, lag of a watch through another store p50 {:?}, p99 {:?}, most {:?}",
+        "{} writes in {secs} s, watch lag on another store: p50 {:?}, p99 {:?}, max {:?}",
         written.len(),
         at(50),
         at(99),
         at(100)
     );
-    let n_rows = raw(&url).await.query_one("SELECT count(*) FROM kine", &[]).await.expect("count");
+    let n_rows =
+        raw_client(&url).await.query_one("SELECT count(*) FROM kine", &[]).await.expect("count");
     let others = ["the compact row", "/start", "/end"].len();
-    assert_eq!(n_rows.get::<_, i64>(0), (written.len() + others) as i64, "no row fills a gap");
+    assert_eq!(
+        n_rows.get::<_, i64>(0),
+        (written.len() + others) as i64,
+        "there must be no gap rows"
+    );
 }
 
-/// When each key was seen, up to `/end`. A key that comes twice is a fault, as is order.
-async fn see(watcher: &mut dyn Watcher) -> HashMap<String, Instant> {
+/// Returns the arrival time of each key until `/end`. Panics on duplicate or out-of-order events.
+async fn record_arrivals(watcher: &mut dyn Watcher) -> HashMap<String, Instant> {
     let mut seen = HashMap::new();
     let mut last = Revision::ZERO;
     loop {
-        let batch = timeout(PATIENCE, watcher.next()).await.expect("in time").expect("a batch");
+        let batch = timeout(TIMEOUT, watcher.next())
+            .await
+            .expect("the watcher should return in time")
+            .expect("a batch");
         for event in batch.events {
             assert!(event.row.revision > last, "{} after {last}", event.row.revision);
             last = event.row.revision;
@@ -132,7 +140,7 @@ async fn see(watcher: &mut dyn Watcher) -> HashMap<String, Instant> {
                 return seen;
             }
             let before = seen.insert(event.row.key.to_string(), Instant::now());
-            assert!(before.is_none(), "{} twice", event.row.key);
+            assert!(before.is_none(), "{} was delivered twice", event.row.key);
         }
     }
 }

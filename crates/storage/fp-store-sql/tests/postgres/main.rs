@@ -1,12 +1,13 @@
-//! The PostgreSQL store on a real server: conformance, several servers, kine's rows, faults.
+//! Tests the store against a real PostgreSQL: conformance, multiple servers, kine compatibility and
+//! faults.
 
 #[path = "../shared/pair.rs"]
 mod pair;
 
-mod beside;
 mod faults;
 mod gaps;
 mod opening;
+mod peers;
 mod tools;
 
 use std::sync::Arc;
@@ -15,15 +16,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_store::conformance::{self, events_up_to};
-use fp_store::{Error, Event, EventKind, Life, ListQuery, Op, Outcome, Store, Txn, Watcher};
+use fp_store::{Error, Event, EventKind, Lifetime, ListQuery, Op, Outcome, Store, Txn, Watcher};
 use fp_store_sql::{Dsn, PostgresStore, TlsFiles, Tuning};
 use test_servers::postgres;
 use tokio_postgres::{Client, NoTls};
 
 use crate::pair::Pair;
 
-/// The most that any single wait takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout for any single wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn tuning(ring_bytes_max: usize) -> Tuning {
     Tuning {
@@ -43,8 +44,8 @@ async fn open(url: &str) -> Arc<PostgresStore> {
     PostgresStore::open(dsn(url), tuning(1 << 20)).await.expect("open")
 }
 
-/// Another program at the same database.
-async fn raw(url: &str) -> Client {
+/// Opens a plain connection that acts as an external client.
+async fn raw_client(url: &str) -> Client {
     let (client, connection) = tokio_postgres::connect(url, NoTls).await.expect("connect");
     tokio::spawn(connection);
     client
@@ -52,7 +53,7 @@ async fn raw(url: &str) -> Client {
 
 fn set(key: &str, value: &str) -> Op {
     let value = Bytes::copy_from_slice(value.as_bytes());
-    Op::Put { key: key.into(), value, life: Life::Forever }
+    Op::Put { key: key.into(), value, lifetime: Lifetime::Forever }
 }
 
 async fn try_put(store: &PostgresStore, key: &str, value: &str) -> Result<Revision, Error> {
@@ -71,19 +72,19 @@ async fn watch(store: &PostgresStore, from: Revision) -> Box<dyn Watcher> {
     store.watch("", from).await.expect("watch")
 }
 
-/// All rows, one a line: key, value, create revision, revision, lease.
-async fn listed(store: &PostgresStore) -> String {
+/// Formats all rows, one per line: key, value, create revision, revision and TTL.
+async fn format_rows(store: &PostgresStore) -> String {
     let page = store.list(ListQuery::default()).await.expect("list");
     let line = |row: &fp_store::Row| {
         let value = String::from_utf8_lossy(&row.value);
-        let fp_store::Row { key, revision, created, life, .. } = row;
+        let fp_store::Row { key, revision, created, lifetime: life, .. } = row;
         format!("{key} {value:?} {created}..{revision} lease {}\n", life.ttl_secs())
     };
     page.rows.iter().map(line).collect()
 }
 
-/// One a line, revisions counted from `start`.
-fn shown(events: &[Event], start: Revision) -> String {
+/// Formats events, one per line, with revisions relative to `start`.
+fn format_events(events: &[Event], start: Revision) -> String {
     let line = |event: &Event| {
         let kind = match event.kind {
             EventKind::Created => '+',
@@ -110,9 +111,9 @@ async fn conforms_from_the_ring() {
     conforms(64 << 20).await;
 }
 
-/// Two stores on one database, used by turns.
+/// Alternates calls between two stores on one database.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn conforms_by_turns() {
+async fn alternating_stores_conform() {
     conformance::run_all(async || {
         let url = postgres::fresh_database();
         let (one, two) = (open(&url).await, open(&url).await);
@@ -127,7 +128,7 @@ async fn conforms_with_a_small_ring() {
     conforms(8 << 10).await;
 }
 
-/// Whoever watches reads the table, always.
+/// Watchers always read from the table.
 #[tokio::test]
 async fn conforms_without_a_ring() {
     conforms(0).await;

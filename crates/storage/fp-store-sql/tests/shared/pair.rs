@@ -1,5 +1,5 @@
-//! Two stores on one file or database: used by turns they are one store, and a history that several
-//! callers make through both is linearizable.
+//! Test helpers for two stores that share a database. They must behave like one store, and
+//! concurrent calls to both must be linearizable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_store::{
-    Compare, Error, EventKind, Key, Lease, LeaseId, Life, ListQuery, Op, Outcome, Page, Row, Store,
-    Txn, Watcher,
+    Compare, Error, EventKind, Key, Lease, LeaseId, Lifetime, ListQuery, Op, Outcome, Page, Row,
+    Store, Txn, Watcher,
 };
 
-/// Every call goes to the other store than the call before.
+/// A store that alternates calls between two stores.
 pub struct Pair {
     stores: [Arc<dyn Store>; 2],
     n_calls: AtomicUsize,
@@ -86,28 +86,29 @@ impl Store for Pair {
     }
 }
 
-/// What a call said, and when it was made and answered.
+/// The result of a call, with its start and end times.
 struct Call {
-    began: Instant,
+    started: Instant,
     ended: Instant,
-    said: Said,
+    result: CallResult,
 }
 
-enum Said {
+enum CallResult {
     Wrote(Revision),
     Head(Revision),
     Page(Page),
     Row(Key, Option<Row>),
 }
 
-/// The keys that live, and the revision of each.
+/// The revision and value of each live key.
 type State = BTreeMap<Key, (Revision, Bytes)>;
 
 const KEYS: u64 = 5;
 
-/// Callers write and read through both stores. As every write has its place in the order of
-/// revisions, a history is linearizable if each call saw the state at a revision that is neither
-/// before one that a call answered earlier has seen, nor different from what the log says of it.
+/// Runs concurrent reads and writes on both stores and checks that they are linearizable.
+///
+/// Revisions already order all writes. It is therefore enough to check that each result matches the
+/// log at some revision, and that no previously completed call saw a newer revision.
 pub async fn histories_are_linearizable(stores: [Arc<dyn Store>; 2]) {
     const CALLERS: u64 = 8;
     const CALLS: u64 = 150;
@@ -120,7 +121,7 @@ pub async fn histories_are_linearizable(stores: [Arc<dyn Store>; 2]) {
                 let mut calls = Vec::new();
                 for n in 0..CALLS {
                     let seed = caller * CALLS + n;
-                    calls.push(call(&*stores[(mixed(seed) % 2) as usize], seed).await);
+                    calls.push(call(&*stores[(splitmix64(seed) % 2) as usize], seed).await);
                 }
                 calls
             })
@@ -128,7 +129,7 @@ pub async fn histories_are_linearizable(stores: [Arc<dyn Store>; 2]) {
         .collect();
     let mut calls = Vec::new();
     for caller in callers {
-        calls.extend(caller.await.expect("the caller ends"));
+        calls.extend(caller.await.expect("join the caller"));
     }
     let last = stores[1].head().await.expect("head");
     let mut states = BTreeMap::from([(start, State::new())]);
@@ -136,7 +137,7 @@ pub async fn histories_are_linearizable(stores: [Arc<dyn Store>; 2]) {
     while progress < last {
         let batch = watcher.next().await.expect("next");
         for event in batch.events {
-            let mut state = states.values().next_back().expect("there is one").clone();
+            let mut state = states.values().next_back().expect("`states` is never empty").clone();
             let Row { key, revision, value, .. } = event.row;
             match event.kind {
                 EventKind::Deleted => state.remove(&key),
@@ -150,29 +151,34 @@ pub async fn histories_are_linearizable(stores: [Arc<dyn Store>; 2]) {
 }
 
 async fn call(store: &dyn Store, seed: u64) -> Call {
-    let key = Key::from(format!("/h/{}", mixed(seed ^ 1) % KEYS));
-    let began = Instant::now();
-    let said = match mixed(seed ^ 2) % 10 {
+    let key = Key::from(format!("/h/{}", splitmix64(seed ^ 1) % KEYS));
+    let started = Instant::now();
+    let result = match splitmix64(seed ^ 2) % 10 {
         0..4 => {
-            let put =
-                Op::Put { key: key.clone(), value: seed.to_string().into(), life: Life::Forever };
-            Said::Wrote(write(store, Vec::new(), put).await.expect("no compare"))
+            let put = Op::Put {
+                key: key.clone(),
+                value: seed.to_string().into(),
+                lifetime: Lifetime::Forever,
+            };
+            CallResult::Wrote(
+                write(store, Vec::new(), put).await.expect("an unconditional put succeeds"),
+            )
         }
         4 => {
             let compares = vec![Compare::Absent("/h/never".into())];
             match write(store, compares, Op::Delete { key: key.clone() }).await {
-                Some(revision) => Said::Wrote(revision),
-                None => Said::Row(key, None),
+                Some(revision) => CallResult::Wrote(revision),
+                None => CallResult::Row(key, None),
             }
         }
-        5..7 => Said::Head(store.head().await.expect("head")),
+        5..7 => CallResult::Head(store.head().await.expect("head")),
         7 | 8 => {
             let query = ListQuery { prefix: "/h/", ..ListQuery::default() };
-            Said::Page(store.list(query).await.expect("list"))
+            CallResult::Page(store.list(query).await.expect("list"))
         }
-        _ => Said::Row(key.clone(), store.get(&key, Revision::ZERO).await.expect("get")),
+        _ => CallResult::Row(key.clone(), store.get(&key, Revision::ZERO).await.expect("get")),
     };
-    Call { began, ended: Instant::now(), said }
+    Call { started, ended: Instant::now(), result }
 }
 
 async fn write(store: &dyn Store, compares: Vec<Compare>, op: Op) -> Option<Revision> {
@@ -184,41 +190,51 @@ async fn write(store: &dyn Store, compares: Vec<Compare>, op: Op) -> Option<Revi
 
 fn check(calls: &[Call], states: &BTreeMap<Revision, State>) {
     let at = |revision: Revision| {
-        states.range(..=revision).next_back().expect("the first is before all").1
+        states.range(..=revision).next_back().expect("the initial state exists").1
     };
-    let start = *states.keys().next().expect("the first is before all");
+    let start = *states.keys().next().expect("the initial state exists");
     for call in calls {
-        let before = calls.iter().filter(|other| other.ended < call.began);
-        let floor = before.map(|other| other.said.saw()).max().map_or(start, |at| at.max(start));
-        match &call.said {
-            Said::Wrote(revision) => {
-                assert!(*revision > floor, "{revision} was given after {floor} was seen");
-                assert!(states.contains_key(revision), "{revision} was not told");
+        let before = calls.iter().filter(|other| other.ended < call.started);
+        let min_revision =
+            before.map(|other| other.result.revision()).max().map_or(start, |at| at.max(start));
+        match &call.result {
+            CallResult::Wrote(revision) => {
+                assert!(
+                    *revision > min_revision,
+                    "{revision} was assigned after {min_revision} was seen"
+                );
+                assert!(states.contains_key(revision), "the watch did not deliver {revision}");
             }
-            Said::Head(revision) => assert!(*revision >= floor, "{revision} after {floor}"),
-            Said::Page(page) => {
-                assert!(page.revision >= floor, "{} after {floor}", page.revision);
+            CallResult::Head(revision) => {
+                assert!(*revision >= min_revision, "{revision} after {min_revision}")
+            }
+            CallResult::Page(page) => {
+                assert!(page.revision >= min_revision, "{} after {min_revision}", page.revision);
                 let rows = page.rows.iter();
                 let state: State =
                     rows.map(|row| (row.key.clone(), (row.revision, row.value.clone()))).collect();
                 assert_eq!(state, *at(page.revision), "at {}", page.revision);
             }
-            Said::Row(key, row) => {
-                let last = calls.iter().filter(|other| other.began < call.ended);
-                let last = last.map(|other| other.said.saw()).max().unwrap_or(floor);
-                let first = *states.range(..=floor).next_back().expect("the first is before all").0;
+            CallResult::Row(key, row) => {
+                let last = calls.iter().filter(|other| other.started < call.ended);
+                let last = last.map(|other| other.result.revision()).max().unwrap_or(min_revision);
+                let first =
+                    *states.range(..=min_revision).next_back().expect("the initial state exists").0;
                 let seen = row.as_ref().map(|row| (row.revision, row.value.clone()));
                 let fits = |state: &State| state.get(key).cloned() == seen;
                 let mut between = states.range(first..=last.max(first));
-                assert!(between.any(|(_, state)| fits(state)), "{key}: {seen:?} from {floor} on");
+                assert!(
+                    between.any(|(_, state)| fits(state)),
+                    "{key}: {seen:?} matches no state since {min_revision}"
+                );
             }
         }
     }
 }
 
-impl Said {
-    /// A revision that the call knew of.
-    fn saw(&self) -> Revision {
+impl CallResult {
+    /// Returns the revision that the call observed.
+    fn revision(&self) -> Revision {
         match self {
             Self::Wrote(revision) | Self::Head(revision) => *revision,
             Self::Page(page) => page.revision,
@@ -227,8 +243,8 @@ impl Said {
     }
 }
 
-/// Numbers that look like chance (splitmix64).
-fn mixed(seed: u64) -> u64 {
+/// Returns a pseudorandom number for `seed`.
+fn splitmix64(seed: u64) -> u64 {
     let mut z = seed.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -1,5 +1,5 @@
-//! Files that kine wrote, and what kine reads in ours. The statements are kine's
-//! (`pkg/drivers/sqlite/sqlite.go`, `pkg/drivers/generic/generic.go`).
+//! Tests that we can read kine's files and that kine can read ours. The SQL statements are copied
+//! from kine (`pkg/drivers/sqlite/sqlite.go`, `pkg/drivers/generic/generic.go`).
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use fp_base::Revision;
 use fp_store::Store;
 use rusqlite::Connection;
 
-use crate::{PATIENCE, delete, events_up_to, listed, open, put, shown_events};
+use crate::{TIMEOUT, delete, events_up_to, format_events, format_rows, open, put};
 
 const SCHEMA: &str = "
 CREATE TABLE IF NOT EXISTS kine
@@ -32,8 +32,8 @@ CREATE INDEX IF NOT EXISTS kine_id_compact_rev_key_with_prev_revision_index
     ON kine(id, name, prev_revision) WHERE name != 'compact_rev_key' AND prev_revision != 0;
 ";
 
-/// A file after long use: compacted up to 3,000,000,000, two compact rows (an old bug), a filled
-/// gap, a delete as kine writes it now and one as it did before.
+/// The rows of a long-used file: compacted to 3,000,000,000, with two compact rows (an old bug), a
+/// gap row, and deletes in kine's current and old formats.
 const ROWS: &str = "
 INSERT INTO kine VALUES
     (1, 'compact_rev_key', 1, 0, 0, 3000000000, 0, x'', NULL),
@@ -51,7 +51,7 @@ INSERT INTO kine VALUES
     (3000000009, '/d', 0, 1, 3000000008, 3000000008, 0, 'd1', 'd1');
 ";
 
-fn kine_file(path: &Path) {
+fn create_kine_file(path: &Path) {
     let conn = Connection::open(path).expect("create");
     conn.execute_batch(SCHEMA).expect("schema");
     conn.execute_batch(ROWS).expect("rows");
@@ -81,10 +81,10 @@ fn check_query(path: &Path, sql: &str, expect: Expect) {
 }
 
 #[tokio::test]
-async fn a_file_of_kines_is_read() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
-    kine_file(&path);
+async fn reads_kine_file() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
+    create_kine_file(&path);
     let store = open(&path);
     let head = store.head().await.expect("head");
     assert_eq!(head, Revision(3_000_000_009));
@@ -97,7 +97,7 @@ async fn a_file_of_kines_is_read() {
         /old "kept" 2147483649..2999999999 lease 0
         /registry/health "{\"health\":\"true\"}" 2..2 lease 0
     "#]]
-    .assert_eq(&listed(&store).await);
+    .assert_eq(&format_rows(&store).await);
     let mut watcher = store.watch("", Revision(3_000_000_001)).await.expect("watch");
     expect![[r#"
         + /a "a1" 3000000001..3000000001 lease 0 before None
@@ -109,9 +109,9 @@ async fn a_file_of_kines_is_read() {
         + /d "d1" 3000000008..3000000008 lease 0 before None
         - /d "d1" 3000000008..3000000009 lease 0 before Some("d1")
     "#]]
-    .assert_eq(&shown_events(&events_up_to(&mut watcher, head).await));
-    for own in ["compact_rev_key", "gap-3000000003"] {
-        assert_eq!(store.get(own, Revision::ZERO).await.expect("get"), None, "{own}");
+    .assert_eq(&format_events(&events_up_to(&mut watcher, head).await));
+    for internal in ["compact_rev_key", "gap-3000000003"] {
+        assert_eq!(store.get(internal, Revision::ZERO).await.expect("get"), None, "{internal}");
     }
     store.close().await;
     let indexes = "SELECT name FROM sqlite_schema WHERE type = 'index' AND tbl_name = 'kine' \
@@ -130,8 +130,8 @@ async fn a_file_of_kines_is_read() {
 
 #[tokio::test]
 async fn kine_reads_what_we_write() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
     put(&store, "/a", "1").await;
     put(&store, "/a", "2").await;
@@ -151,7 +151,7 @@ async fn kine_reads_what_we_write() {
         6 Text("/b") 1 0 0 0 0 x'' NULL
     "#]],
     );
-    // kine starts: it makes its indexes and goes on writing.
+    // Simulate kine starting: it creates its indexes and then writes.
     let conn = Connection::open(&path).expect("open");
     conn.execute_batch(SCHEMA).expect("kine's schema");
     kine_update(&conn, "/a", 5, 5, "4");
@@ -162,10 +162,10 @@ async fn kine_reads_what_we_write() {
         /a "4" 5..7 lease 0
         /b "" 6..6 lease 0
     "#]]
-    .assert_eq(&listed(&store).await);
+    .assert_eq(&format_rows(&store).await);
 }
 
-/// kine's insert, for an update.
+/// Updates a key with kine's INSERT statement.
 fn kine_update(conn: &Connection, name: &str, created: i64, previous: i64, value: &str) {
     let insert = "INSERT INTO kine(name, created, deleted, create_revision, prev_revision, lease, \
                   value, old_value) \
@@ -174,11 +174,11 @@ fn kine_update(conn: &Connection, name: &str, created: i64, previous: i64, value
     conn.execute(insert, (name, created, previous, value, previous)).expect("insert");
 }
 
-/// kine compacts as it does, with its own statements, between two lives of ours.
+/// kine runs its own compaction while our store is closed.
 #[tokio::test]
-async fn kine_compacts_between_our_lives() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+async fn reopens_after_kine_compaction() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
     put(&store, "/a", "1").await;
     put(&store, "/b", "1").await;
@@ -195,17 +195,22 @@ async fn kine_compacts_between_our_lives() {
     conn.execute(set, [last.0]).expect("set");
     drop(conn);
     let store = open(&path);
-    assert_eq!(store.head().await.expect("head"), last, "the highest id is gone, not forgotten");
+    assert_eq!(
+        store.head().await.expect("head"),
+        last,
+        "the head must survive the removal of its row"
+    );
     assert_eq!(store.compacted().await.expect("compacted"), last);
     assert_eq!(put(&store, "/b", "2").await, last.next());
-    assert_eq!(listed(&store).await, "/a \"2\" 2..4 lease 0\n/b \"2\" 6..6 lease 0\n");
+    assert_eq!(format_rows(&store).await, "/a \"2\" 2..4 lease 0\n/b \"2\" 6..6 lease 0\n");
 }
 
-/// The row with the highest id is kine's newest revision: compaction leaves it, even a delete.
+/// kine uses the highest id as the newest revision, so compaction keeps that row even if it is a
+/// delete.
 #[tokio::test]
 async fn our_compaction_keeps_the_highest_id() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
     put(&store, "/a", "1").await;
     let last = delete(&store, "/a").await;
@@ -231,11 +236,11 @@ async fn our_compaction_keeps_the_highest_id() {
     );
 }
 
-/// What another program writes beside us is seen by the next commit, in order.
+/// The next commit publishes the rows that an external process wrote, in order.
 #[tokio::test]
-async fn a_row_written_beside_us_is_told() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+async fn next_commit_publishes_external_writes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
     let one = put(&store, "/a", "1").await;
     let mut watcher = store.watch("", one.next()).await.expect("watch");
@@ -251,8 +256,8 @@ async fn a_row_written_beside_us_is_told() {
         + /leased "x" 4..4 lease 1 before None
         ~ /a "3" 2..5 lease 0 before Some("2")
     "#]]
-    .assert_eq(&shown_events(&events_up_to(&mut watcher, last).await));
-    let gone = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("its lease ends");
+    .assert_eq(&format_events(&events_up_to(&mut watcher, last).await));
+    let batch = tokio::time::timeout(TIMEOUT, watcher.next()).await.expect("the key should expire");
     expect![["- /leased \"x\" 4..6 lease 0 before Some(\"x\")\n"]]
-        .assert_eq(&shown_events(&gone.expect("next").events));
+        .assert_eq(&format_events(&batch.expect("next").events));
 }

@@ -1,4 +1,4 @@
-//! The SQLite store: conformance, kine's files, restarts, and what stands in the way of opening.
+//! Tests the SQLite store: conformance, kine compatibility, peers, restarts and startup errors.
 
 #[path = "../shared/pair.rs"]
 mod pair;
@@ -16,12 +16,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::Revision;
 use fp_store::conformance::{self, events_up_to};
-use fp_store::{CachedStore, Event, EventKind, Life, ListQuery, Op, Outcome, Row, Store, Txn};
+use fp_store::{CachedStore, Event, EventKind, Lifetime, ListQuery, Op, Outcome, Row, Store, Txn};
 use fp_store_sql::{SqliteStore, Tuning};
 use parking_lot::Mutex;
 
-/// The most that any single wait takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout for any single wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn tuning(ring_bytes_max: usize) -> Tuning {
     Tuning {
@@ -46,44 +46,44 @@ async fn write(store: &SqliteStore, op: Op) -> Revision {
 
 async fn put(store: &SqliteStore, key: &str, value: &str) -> Revision {
     let value = Bytes::copy_from_slice(value.as_bytes());
-    write(store, Op::Put { key: key.into(), value, life: Life::Forever }).await
+    write(store, Op::Put { key: key.into(), value, lifetime: Lifetime::Forever }).await
 }
 
 async fn delete(store: &SqliteStore, key: &str) -> Revision {
     write(store, Op::Delete { key: key.into() }).await
 }
 
-/// All rows, one a line: key, value, create revision, revision, lease.
-async fn listed(store: &SqliteStore) -> String {
+/// Formats all rows, one per line: key, value, create revision, revision and TTL.
+async fn format_rows(store: &SqliteStore) -> String {
     let page = store.list(ListQuery::default()).await.expect("list");
-    page.rows.iter().map(|row| format!("{}\n", shown(row))).collect()
+    page.rows.iter().map(|row| format!("{}\n", format_row(row))).collect()
 }
 
-fn shown(row: &Row) -> String {
+fn format_row(row: &Row) -> String {
     let value = String::from_utf8_lossy(&row.value);
-    let Row { key, revision, created, life, .. } = row;
+    let Row { key, revision, created, lifetime: life, .. } = row;
     format!("{key} {value:?} {created}..{revision} lease {}", life.ttl_secs())
 }
 
-fn shown_events(events: &[Event]) -> String {
-    let one = |event: &Event| {
+fn format_events(events: &[Event]) -> String {
+    let format_event = |event: &Event| {
         let kind = match event.kind {
             EventKind::Created => '+',
             EventKind::Updated => '~',
             EventKind::Deleted => '-',
         };
         let previous = event.previous.as_deref().map(String::from_utf8_lossy);
-        format!("{kind} {} before {previous:?}\n", shown(&event.row))
+        format!("{kind} {} before {previous:?}\n", format_row(&event.row))
     };
-    events.iter().map(one).collect()
+    events.iter().map(format_event).collect()
 }
 
 async fn conforms(ring_bytes_max: usize) {
-    let folders = Mutex::new(Vec::new());
+    let dirs = Mutex::new(Vec::new());
     conformance::run_all(async || {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("state.db");
-        folders.lock().push(folder);
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("state.db");
+        dirs.lock().push(dir);
         SqliteStore::open(&path, tuning(ring_bytes_max)).expect("open") as Arc<dyn Store>
     })
     .await;
@@ -96,11 +96,11 @@ async fn conforms_from_the_ring() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conforms_through_a_cache() {
-    let folders = Mutex::new(Vec::new());
+    let dirs = Mutex::new(Vec::new());
     conformance::run_all(async || {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("state.db");
-        folders.lock().push(folder);
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let path = dir.path().join("state.db");
+        dirs.lock().push(dir);
         let store = SqliteStore::open(&path, tuning(64 << 20)).expect("open");
         CachedStore::new(store, 64 << 20) as Arc<dyn Store>
     })
@@ -113,17 +113,17 @@ async fn conforms_with_a_small_ring() {
     conforms(8 << 10).await;
 }
 
-/// Whoever watches reads the table, always.
+/// Watchers always read from the table.
 #[tokio::test]
 async fn conforms_without_a_ring() {
     conforms(0).await;
 }
 
-/// A watcher that was away while the ring went round reads the table, then the ring again.
+/// A watcher that has fallen behind the ring catches up from the table, then returns to the ring.
 #[tokio::test]
 async fn a_late_watcher_catches_up() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let store = SqliteStore::open(&folder.path().join("db"), tuning(4 << 10)).expect("open");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let store = SqliteStore::open(&dir.path().join("db"), tuning(4 << 10)).expect("open");
     let from = store.head().await.expect("head").next();
     let mut watcher = store.watch("/a", from).await.expect("watch");
     let mut last = Revision::ZERO;

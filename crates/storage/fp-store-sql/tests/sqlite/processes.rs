@@ -1,4 +1,4 @@
-//! Two real processes on one file: the tests run themselves again as the second.
+//! Tests with two real processes on one file. The test binary runs itself as the second process.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -8,42 +8,42 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
 use fp_base::Revision;
-use fp_store::{Error, Life, ListQuery, Op, Outcome, Store, Txn};
+use fp_store::{Error, Lifetime, ListQuery, Op, Outcome, Store, Txn};
 use fp_store_sql::SqliteStore;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{PATIENCE, events_up_to, open, put};
+use crate::{TIMEOUT, events_up_to, open, put};
 
 const ROLE: &str = "FP_STORE_SQL_ROLE";
 const FILE: &str = "FP_STORE_SQL_FILE";
-/// Lines of a child that its parent has not read yet.
+/// The maximum number of unread output lines from a child.
 const LINES_MAX: usize = 100_000;
 
-/// What a child does; in a test run of its own it does nothing.
+/// The entry point of the child process. Does nothing when run as a normal test.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn child() {
     let (Ok(role), Some(file)) = (std::env::var(ROLE), std::env::var_os(FILE)) else { return };
     let store = open(Path::new(&file));
-    say("open");
+    report("open");
     match &*role {
         "write" => {
             for n in 0.. {
                 let key = format!("/child/{}/{n}", std::process::id());
-                say(&format!("wrote {}", put(&store, &key, "x").await));
+                report(&format!("wrote {}", put(&store, &key, "x").await));
             }
         }
         "watch" => {
             let from = store.head().await.expect("head").next();
             let mut watcher = store.watch("", from).await.expect("watch");
-            say("watching");
+            report("watching");
             loop {
                 match watcher.next().await {
                     Ok(batch) => {
                         for event in batch.events {
-                            say(&format!("event {}", event.row.revision));
+                            report(&format!("event {}", event.row.revision));
                         }
                     }
-                    Err(Error::Compacted { .. }) => return say("compacted"),
+                    Err(Error::Compacted { .. }) => return report("compacted"),
                     Err(e) => panic!("{e}"),
                 }
             }
@@ -52,180 +52,181 @@ async fn child() {
     }
 }
 
-fn say(line: &str) {
+fn report(line: &str) {
     let mut out = std::io::stdout().lock();
-    // The parent may be gone.
+    // The parent may have exited.
     let _ = writeln!(out, "child: {line}").and_then(|()| out.flush());
 }
 
-struct Second {
+struct PeerProcess {
     child: Child,
     lines: Receiver<String>,
 }
 
-impl Second {
+impl PeerProcess {
     fn start(role: &str, file: &Path) -> Self {
-        let mut child = Command::new(std::env::current_exe().expect("the tests' own path"))
+        let mut child = Command::new(std::env::current_exe().expect("the path of the test binary"))
             .args(["--exact", "processes::child", "--nocapture"])
             .envs([(ROLE, role.as_ref()), (FILE, file.as_os_str())])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()
-            .expect("run the tests again");
+            .expect("spawn the test binary");
         let (sender, lines) = sync_channel(LINES_MAX);
-        let output = child.stdout.take().expect("it is piped");
+        let output = child.stdout.take().expect("stdout is piped");
         std::thread::spawn(move || read(output, |line| sender.send(line).is_ok()));
-        let second = Self { child, lines };
-        assert_eq!(second.line(), "open");
-        second
+        let peer = Self { child, lines };
+        assert_eq!(peer.line(), "open");
+        peer
     }
 
     fn line(&self) -> String {
-        self.lines.recv_timeout(PATIENCE).expect("the child says something")
+        self.lines.recv_timeout(TIMEOUT).expect("the child should print a line")
     }
 
     fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.child), signal).expect("send a signal");
     }
 
-    /// What it said that has not been read.
+    /// Kills the child and returns its unread output.
     fn kill(mut self) -> Vec<String> {
         self.signal(Signal::KILL);
-        self.child.wait().expect("wait for it");
+        self.child.wait().expect("wait for the child");
         self.lines.iter().collect()
     }
 }
 
-fn read(output: ChildStdout, mut take: impl FnMut(String) -> bool) {
+fn read(output: ChildStdout, mut on_line: impl FnMut(String) -> bool) {
     for line in BufReader::new(output).lines().map_while(Result::ok) {
         if let Some(line) = line.split_once("child: ").map(|(_, line)| line.to_owned())
-            && !take(line)
+            && !on_line(line)
         {
             return;
         }
     }
 }
 
-impl Drop for Second {
+impl Drop for PeerProcess {
     fn drop(&mut self) {
-        // It has ended, or ends now.
+        // The child may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-fn revision(line: &str, what: &str) -> Option<Revision> {
-    line.strip_prefix(what)?.trim().parse().ok().map(Revision)
+fn revision(line: &str, prefix: &str) -> Option<Revision> {
+    line.strip_prefix(prefix)?.trim().parse().ok().map(Revision)
 }
 
-/// kill -9 of the second in the midst of its writes: nothing it has acknowledged is lost, the first
-/// writes on without an error, and its watchers miss nothing.
+/// Kills the child with SIGKILL while it is writing. None of its acknowledged writes are lost, the
+/// parent keeps writing without errors, and the parent's watchers miss nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_is_killed() {
+async fn survives_killed_peer() {
     const ROUNDS: u64 = 8;
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
     let start = store.head().await.expect("head");
     let mut watcher = store.watch("", start.next()).await.expect("watch");
-    let (mut acknowledged, mut of_children) = (BTreeSet::new(), 0);
+    let (mut acknowledged, mut n_child_writes) = (BTreeSet::new(), 0);
     for round in 0..ROUNDS {
-        let second = Second::start("write", &path);
+        let peer = PeerProcess::start("write", &path);
         let end = Instant::now() + Duration::from_millis(60 + 37 * round);
         while Instant::now() < end {
             acknowledged.insert(put(&store, &format!("/own/{round}"), "x").await);
         }
-        let killer = tokio::task::spawn_blocking(move || second.kill());
+        let killer = tokio::task::spawn_blocking(move || peer.kill());
         for _ in 0..20 {
             acknowledged.insert(put(&store, &format!("/own/{round}"), "x").await);
         }
-        let said = killer.await.expect("it is killed");
-        let written: Vec<_> = said.iter().filter_map(|line| revision(line, "wrote ")).collect();
-        of_children += written.len();
+        let output = killer.await.expect("kill the child");
+        let written: Vec<_> = output.iter().filter_map(|line| revision(line, "wrote ")).collect();
+        n_child_writes += written.len();
         for at in written {
-            assert!(acknowledged.insert(at), "{at} was given twice");
+            assert!(acknowledged.insert(at), "revision {at} was assigned twice");
         }
     }
     let last = store.head().await.expect("head");
-    let told = events_up_to(&mut watcher, last).await;
-    let told: Vec<_> = told.iter().map(|event| event.row.revision).collect();
-    assert_eq!(told, (start.0 + 1..=last.0).map(Revision).collect::<Vec<_>>());
+    let delivered = events_up_to(&mut watcher, last).await;
+    let delivered: Vec<_> = delivered.iter().map(|event| event.row.revision).collect();
+    assert_eq!(delivered, (start.0 + 1..=last.0).map(Revision).collect::<Vec<_>>());
     assert!(acknowledged.iter().all(|at| *at <= last));
     let page = store.list(ListQuery { prefix: "/child/", ..ListQuery::default() }).await;
     let n_rows = page.expect("list").rows.len();
-    println!("{of_children} writes of {ROUNDS} children, {n_rows} found");
-    assert!(of_children > 0 && n_rows >= of_children);
+    println!("{n_child_writes} writes by {ROUNDS} children, {n_rows} found");
+    assert!(n_child_writes > 0 && n_rows >= n_child_writes);
     store.close().await;
-    let again = open(&path);
-    assert_eq!(again.head().await.expect("head"), last);
+    let reopened = open(&path);
+    assert_eq!(reopened.head().await.expect("head"), last);
 }
 
-/// A process that stands still, wherever it is, costs the other at most a wait: what is refused is
-/// not written, what is acknowledged stays.
+/// Suspending a process at any point can delay its peer, but does no other harm. Rejected writes
+/// are not applied, and acknowledged writes are kept.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_process_stands_still() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+async fn survives_suspended_peer() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
-    let second = Second::start("write", &path);
-    let mut n_refused = 0;
+    let peer = PeerProcess::start("write", &path);
+    let mut n_rejected = 0;
     for round in 0..12 {
         tokio::time::sleep(Duration::from_millis(10 + round)).await;
-        second.signal(Signal::STOP);
+        peer.signal(Signal::STOP);
         let key = format!("/own/{round}");
         let write = try_put(&store, &key);
-        // Long enough to tell a write that is held up from one that is on its way.
-        let held = tokio::time::timeout(Duration::from_secs(1), write).await;
-        if held.is_err() {
-            n_refused += 1;
-            let refused = try_put(&store, &key).await;
-            assert!(matches!(refused, Err(Error::Unavailable { .. })), "{refused:?}");
+        // Long enough to distinguish a blocked write from a slow one.
+        let result = tokio::time::timeout(Duration::from_secs(1), write).await;
+        if result.is_err() {
+            n_rejected += 1;
+            let error = try_put(&store, &key).await;
+            assert!(matches!(error, Err(Error::Unavailable { .. })), "{error:?}");
         }
         assert!(store.head().await.is_ok());
-        second.signal(Signal::CONT);
+        peer.signal(Signal::CONT);
         put(&store, &key, "after").await;
-        if n_refused == 2 {
+        if n_rejected == 2 {
             break;
         }
     }
-    println!("{n_refused} times it stood still in the midst of a write");
-    let said = second.kill();
-    let n_written = said.iter().filter(|line| line.starts_with("wrote ")).count();
+    println!("the child was suspended during a write {n_rejected} times");
+    let output = peer.kill();
+    let n_written = output.iter().filter(|line| line.starts_with("wrote ")).count();
     let page = store.list(ListQuery { prefix: "/child/", ..ListQuery::default() }).await;
     assert!(page.expect("list").rows.len() >= n_written);
 }
 
 async fn try_put(store: &SqliteStore, key: &str) -> Result<Outcome, Error> {
-    let ops = vec![Op::Put { key: key.into(), value: "x".into(), life: Life::Forever }];
+    let ops = vec![Op::Put { key: key.into(), value: "x".into(), lifetime: Lifetime::Forever }];
     store.commit(Txn { compares: Vec::new(), ops }).await
 }
 
-/// History is forgotten while a process stands still: its watcher is told, and skips nothing.
+/// If history is compacted while a process is suspended, its watcher gets an error instead of
+/// skipping events.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn compaction_passes_a_process_that_stands_still() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let path = folder.path().join("state.db");
+async fn suspended_watcher_detects_compaction() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("state.db");
     let store = open(&path);
-    let second = Second::start("watch", &path);
-    assert_eq!(second.line(), "watching");
+    let peer = PeerProcess::start("watch", &path);
+    assert_eq!(peer.line(), "watching");
     let seen = put(&store, "/a", "0").await;
-    assert_eq!(second.line(), format!("event {seen}"));
-    second.signal(Signal::STOP);
+    assert_eq!(peer.line(), format!("event {seen}"));
+    peer.signal(Signal::STOP);
     let mut last = seen;
     for i in 0..50 {
         last = put(&store, "/a", &i.to_string()).await;
     }
     assert_eq!(store.compact(last).await.expect("compact"), last);
     put(&store, "/a", "after").await;
-    second.signal(Signal::CONT);
+    peer.signal(Signal::CONT);
     let mut next = seen.next();
     loop {
-        // What it had heard before it stood still comes first.
-        match &*second.line() {
+        // Events that the child received before it was suspended come first.
+        match &*peer.line() {
             "compacted" => break,
             line => assert_eq!(revision(line, "event "), Some(next)),
         }
         next = next.next();
     }
-    assert!(next <= last, "it was told everything");
+    assert!(next <= last, "the child unexpectedly received all events");
 }

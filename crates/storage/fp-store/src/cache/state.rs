@@ -1,4 +1,4 @@
-//! The rows of a store in memory, with the versions of the last while.
+//! The contents of the cache: the live rows of a store and their recent versions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -8,22 +8,23 @@ use fp_base::Revision;
 
 use crate::{Batch, Event, EventKind, Key, ListQuery, Page, Row};
 
-/// History goes back so far ...
-const KEEP: Duration = Duration::from_secs(10);
-/// ... and over so many writes at most.
-const KEEP_WRITES_MAX: usize = 10_000;
-/// What a row takes beside its key and value.
+/// How long old versions are kept.
+const HISTORY_RETENTION: Duration = Duration::from_secs(10);
+/// The maximum number of writes in the history.
+const HISTORY_WRITES_MAX: usize = 10_000;
+/// The estimated size of a row, excluding its key and value.
 const ROW_BYTES: usize = 128;
 
 pub(super) struct State {
-    /// Of each key the versions from the newest at `floor` on, oldest first; `None` is a delete.
+    /// The versions of each key, oldest first, starting with the one visible at `oldest`. `None` is
+    /// a delete.
     versions: BTreeMap<Key, Vec<(Revision, Option<Row>)>>,
-    /// Writes after `floor`.
+    /// The writes after `oldest`.
     writes: VecDeque<(Instant, Revision, Key)>,
-    /// Reads from here on are answered ...
-    floor: Revision,
-    /// ... up to here.
-    upto: Revision,
+    /// The oldest readable revision.
+    oldest: Revision,
+    /// The newest readable revision.
+    progress: Revision,
     bytes: usize,
     bytes_max: usize,
 }
@@ -31,22 +32,22 @@ pub(super) struct State {
 impl State {
     pub(super) fn new(at: Revision, bytes_max: usize) -> Self {
         let (versions, writes) = (BTreeMap::new(), VecDeque::new());
-        Self { versions, writes, floor: at, upto: at, bytes: 0, bytes_max }
+        Self { versions, writes, oldest: at, progress: at, bytes: 0, bytes_max }
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn is_over_limit(&self) -> bool {
         self.bytes > self.bytes_max
     }
 
-    pub(super) fn upto(&self) -> Revision {
-        self.upto
+    pub(super) fn progress(&self) -> Revision {
+        self.progress
     }
 
-    pub(super) fn holds(&self, at: Revision) -> bool {
-        self.floor <= at && at <= self.upto
+    pub(super) fn covers(&self, at: Revision) -> bool {
+        self.oldest <= at && at <= self.progress
     }
 
-    /// A row that lives at the first revision.
+    /// Adds a row during the initial load.
     pub(super) fn insert(&mut self, row: Row) {
         self.add(row.key.clone(), row.revision, Some(row));
     }
@@ -58,13 +59,13 @@ impl State {
             self.writes.push_back((now, revision, key.clone()));
             self.add(key, revision, (kind != EventKind::Deleted).then_some(row));
         }
-        self.upto = self.upto.max(batch.progress);
+        self.progress = self.progress.max(batch.progress);
         while let Some((at, revision, _)) = self.writes.front()
-            && (self.writes.len() > KEEP_WRITES_MAX
-                || self.is_over()
-                || now.saturating_duration_since(*at) > KEEP)
+            && (self.writes.len() > HISTORY_WRITES_MAX
+                || self.is_over_limit()
+                || now.saturating_duration_since(*at) > HISTORY_RETENTION)
         {
-            self.forget_below(*revision);
+            self.compact(*revision);
         }
     }
 
@@ -73,25 +74,25 @@ impl State {
         self.versions.entry(key).or_default().push((revision, row));
     }
 
-    /// Reads below `floor` are answered no more.
-    pub(super) fn forget_below(&mut self, floor: Revision) {
-        if floor <= self.floor {
+    /// Discards the versions that only reads before `oldest` would need.
+    pub(super) fn compact(&mut self, oldest: Revision) {
+        if oldest <= self.oldest {
             return;
         }
-        self.floor = floor;
-        while self.writes.front().is_some_and(|(_, revision, _)| *revision <= floor) {
+        self.oldest = oldest;
+        while self.writes.front().is_some_and(|(_, revision, _)| *revision <= oldest) {
             let Some((_, _, key)) = self.writes.pop_front() else { break };
             let Some(versions) = self.versions.get_mut(&key) else { continue };
-            let n_below = versions.partition_point(|(revision, _)| *revision <= floor);
-            // The newest at the floor is what a read there sees, unless it is a delete.
+            let n_below = versions.partition_point(|(revision, _)| *revision <= oldest);
+            // Keep the version that is visible at `oldest`, unless it is a delete.
             let kept = n_below.saturating_sub(1);
-            let n_gone = if versions.get(kept).is_some_and(|(_, row)| row.is_none()) {
+            let n_removed = if versions.get(kept).is_some_and(|(_, row)| row.is_none()) {
                 n_below
             } else {
                 kept
             };
-            let gone = versions.drain(..n_gone);
-            self.bytes -= gone.map(|(_, row)| size(&key, row.as_ref())).sum::<usize>();
+            let removed = versions.drain(..n_removed);
+            self.bytes -= removed.map(|(_, row)| size(&key, row.as_ref())).sum::<usize>();
             if versions.is_empty() {
                 self.versions.remove(&key);
             }
@@ -99,7 +100,7 @@ impl State {
     }
 
     pub(super) fn get(&self, key: &str, at: Revision) -> Option<Row> {
-        newest(self.versions.get(key)?, at).cloned()
+        visible_at(self.versions.get(key)?, at).cloned()
     }
 
     pub(super) fn list(&self, query: &ListQuery<'_>, at: Revision) -> Page {
@@ -112,23 +113,23 @@ impl State {
             .versions
             .range::<str, _>((start, Bound::Unbounded))
             .take_while(|(key, _)| key.starts_with(query.prefix))
-            .filter_map(|(_, versions)| newest(versions, at));
+            .filter_map(|(_, versions)| visible_at(versions, at));
         let rows = live.by_ref().take(limit).cloned().collect();
         Page { rows, revision: at, more: live.next().is_some() }
     }
 
-    /// How many keys live from `from` on and before `end`.
+    /// Counts the live keys in `[from, end)`.
     pub(super) fn count(&self, from: &str, end: Option<&str>, at: Revision) -> u64 {
         if end.is_some_and(|end| end <= from) {
             return 0;
         }
         let end = end.map_or(Bound::Unbounded, Bound::Excluded);
         let within = self.versions.range::<str, _>((Bound::Included(from), end));
-        within.filter(|(_, versions)| newest(versions, at).is_some()).count() as u64
+        within.filter(|(_, versions)| visible_at(versions, at).is_some()).count() as u64
     }
 }
 
-fn newest(versions: &[(Revision, Option<Row>)], at: Revision) -> Option<&Row> {
+fn visible_at(versions: &[(Revision, Option<Row>)], at: Revision) -> Option<&Row> {
     let below = versions.iter().rev().find(|(revision, _)| *revision <= at);
     below?.1.as_ref()
 }
@@ -142,12 +143,12 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::Life;
+    use crate::Lifetime;
 
     fn row(key: &str, revision: i64, n_bytes: usize) -> Row {
         let value = Bytes::from(vec![b'v'; n_bytes]);
         let (revision, created) = (Revision(revision), Revision(revision));
-        Row { key: key.into(), value, revision, created, life: Life::Forever }
+        Row { key: key.into(), value, revision, created, lifetime: Lifetime::Forever }
     }
 
     fn write(state: &mut State, kind: EventKind, row: Row) {
@@ -157,14 +158,14 @@ mod tests {
     }
 
     fn keys(state: &State, at: i64) -> String {
-        assert!(state.holds(Revision(at)));
+        assert!(state.covers(Revision(at)));
         let query = ListQuery { prefix: "/", ..ListQuery::default() };
         let rows = state.list(&query, Revision(at)).rows;
         rows.iter().map(|row| format!("{}@{} ", row.key, row.revision.0)).collect()
     }
 
     #[test]
-    fn history_is_there_until_it_is_forgotten() {
+    fn keeps_history_until_compacted() {
         let mut state = State::new(Revision(10), 1 << 20);
         state.insert(row("/a", 5, 1));
         state.insert(row("/b", 6, 1));
@@ -182,28 +183,28 @@ mod tests {
         for (at, want) in all {
             assert_eq!(keys(&state, at), want, "at {at}");
         }
-        for floor in [11, 12, 13, 14] {
-            state.forget_below(Revision(floor));
-            assert!(!state.holds(Revision(floor - 1)));
-            for (at, want) in all.iter().filter(|(at, _)| *at >= floor) {
-                assert_eq!(keys(&state, *at), *want, "at {at} above {floor}");
+        for oldest in [11, 12, 13, 14] {
+            state.compact(Revision(oldest));
+            assert!(!state.covers(Revision(oldest - 1)));
+            for (at, want) in all.iter().filter(|(at, _)| *at >= oldest) {
+                assert_eq!(keys(&state, *at), *want, "at {at} after compacting to {oldest}");
             }
         }
-        assert_eq!(state.bytes, size("/a", Some(&row("/a", 11, 1))), "only what lives is left");
+        assert_eq!(state.bytes, size("/a", Some(&row("/a", 11, 1))), "only live rows remain");
         assert!(state.versions.len() == 1 && state.writes.is_empty());
     }
 
     #[test]
-    fn history_goes_before_what_lives() {
+    fn evicts_history_but_not_live_rows() {
         let mut state = State::new(Revision(1), 3_000);
         for revision in 2..100 {
             write(&mut state, EventKind::Updated, row("/a", revision, 1_000));
-            assert!(!state.is_over(), "{}", state.bytes);
+            assert!(!state.is_over_limit(), "{}", state.bytes);
         }
         assert_eq!(keys(&state, 99), "/a@99 ");
         for revision in 100..103 {
             write(&mut state, EventKind::Created, row(&format!("/{revision}"), revision, 1_000));
         }
-        assert!(state.is_over(), "what lives is too much");
+        assert!(state.is_over_limit(), "the live rows exceed the limit");
     }
 }

@@ -7,19 +7,19 @@ use bytes::Bytes;
 use fp_base::Revision;
 
 use crate::store::Store;
-use crate::{Batch, Event, Life, ListQuery, Op, Outcome, Page, Row, Txn, Watcher};
+use crate::{Batch, Event, Lifetime, ListQuery, Op, Outcome, Page, Row, Txn, Watcher};
 
-/// The most that any single wait of the suite takes.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout for any single wait in the suite.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) fn row(key: &str, value: &str, revision: Revision, created: Revision) -> Row {
     let value = Bytes::copy_from_slice(value.as_bytes());
-    Row { key: key.into(), value, revision, created, life: Life::Forever }
+    Row { key: key.into(), value, revision, created, lifetime: Lifetime::Forever }
 }
 
 pub(super) fn set(key: &str, value: &str) -> Op {
     let value = Bytes::copy_from_slice(value.as_bytes());
-    Op::Put { key: key.into(), value, life: Life::Forever }
+    Op::Put { key: key.into(), value, lifetime: Lifetime::Forever }
 }
 
 pub(super) async fn head(store: &Arc<dyn Store>) -> Revision {
@@ -58,11 +58,13 @@ pub(super) async fn watch(
 }
 
 pub(super) async fn next(watcher: &mut Box<dyn Watcher>) -> Batch {
-    let batch = tokio::time::timeout(PATIENCE, watcher.next()).await.expect("the watch goes on");
+    let batch = tokio::time::timeout(TIMEOUT, watcher.next())
+        .await
+        .expect("the watcher should return in time");
     batch.expect("next")
 }
 
-/// All events until everything up to `last` has been delivered.
+/// Collects events until the watcher's progress reaches `last`.
 pub async fn events_up_to(watcher: &mut Box<dyn Watcher>, last: Revision) -> Vec<Event> {
     let mut events = Vec::new();
     loop {

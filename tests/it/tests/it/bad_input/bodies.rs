@@ -1,4 +1,4 @@
-//! Bodies that are no objects, or too much of one.
+//! Tests malformed and oversized request bodies.
 
 use std::io::Write;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use serde_json::json;
 use super::*;
 
 #[test]
-fn row_01_alias_bombs() {
-    let rig = Rig::start();
+fn rejects_yaml_alias_bombs() {
+    let fixture = Fixture::start();
     let level = |n: usize, item: &str| {
         let items = [item; 9].join(",");
         format!("a{n}: &a{n} [{items}]\n")
@@ -24,82 +24,92 @@ fn row_01_alias_bombs() {
             format!("a{n}: &a{n} {{{}}}\n", members.join(", "))
         })
         .collect();
-    // Few nodes, but each a long text.
+    // Only a few nodes, but each is a long string.
     let long = format!("a: &a {}\nb: [{}]\n", "x".repeat(1 << 20), vec!["*a"; 1000].join(","));
-    let itself = "a: &a [*a]\n".to_owned();
-    for (what, body) in [("lists", lists), ("maps", maps), ("texts", long), ("itself", itself)] {
-        let cost = rig
-            .checked_cost(what, "400 [BadRequest]", || rig.put("POST", CONFIG_MAPS, YAML, &body));
-        // A body of a MiB is read before it explodes.
-        let cpu_ms = if what == "texts" { 30 } else { 10 };
+    let recursive = "a: &a [*a]\n".to_owned();
+    for (what, body) in
+        [("lists", lists), ("maps", maps), ("strings", long), ("recursion", recursive)]
+    {
+        let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
+            fixture.send_body("POST", CONFIG_MAPS, YAML, &body)
+        });
+        // The server has to read 1 MiB of this body before it reaches the aliases.
+        let cpu_ms = if what == "strings" { 30 } else { 10 };
         cost.assert_below(&format!("alias bomb of {what}"), cpu_ms, PEAK_MIB);
     }
 }
 
 #[test]
-fn row_03_bodies_that_are_too_long() {
-    let rig = Rig::start();
+fn rejects_oversized_bodies() {
+    let fixture = Fixture::start();
     const LIMIT: usize = 3 << 20;
-    let cost = rig.checked_cost("3 MiB + 1", "413 [RequestEntityTooLarge]", || {
-        rig.put("POST", CONFIG_MAPS, JSON, vec![b' '; LIMIT + 1])
+    let cost = fixture.check_and_measure("3 MiB + 1", "413 [RequestEntityTooLarge]", || {
+        fixture.send_body("POST", CONFIG_MAPS, JSON, vec![b' '; LIMIT + 1])
     });
     cost.assert_below("3 MiB + 1", 100, PEAK_MIB);
-    // As much as is allowed is read to its end, and only then found to be no object.
-    rig.check("3 MiB", &rig.put("POST", CONFIG_MAPS, JSON, vec![b' '; LIMIT]), "400 [BadRequest]");
+    // A body exactly at the limit is read in full, and then fails to parse.
+    fixture.check(
+        "3 MiB",
+        &fixture.send_body("POST", CONFIG_MAPS, JSON, vec![b' '; LIMIT]),
+        "400 [BadRequest]",
+    );
     for length in ["9223372036854775808", "9223372036854775807", "1099511627776"] {
-        let cost = rig.checked_cost(length, "413 [RequestEntityTooLarge]", || {
-            let mut raw = rig.server.connect("http/1.1");
-            raw.write(&rig.head("POST", &format!("Content-Length: {length}\r\n")));
-            raw.answer()
+        let cost = fixture.check_and_measure(length, "413 [RequestEntityTooLarge]", || {
+            let mut raw = fixture.server.connect("http/1.1");
+            raw.write(&fixture.head("POST", &format!("Content-Length: {length}\r\n")));
+            raw.read_response()
         });
         cost.assert_below(&format!("Content-Length {length}"), 10, PEAK_MIB);
     }
-    let cost = rig.checked_cost("endless chunks", "413 [RequestEntityTooLarge]", || {
-        let mut raw = rig.server.connect("http/1.1");
-        raw.write(&rig.head("POST", "Transfer-Encoding: chunked\r\n"));
+    let cost = fixture.check_and_measure("endless chunks", "413 [RequestEntityTooLarge]", || {
+        let mut raw = fixture.server.connect("http/1.1");
+        raw.write(&fixture.head("POST", "Transfer-Encoding: chunked\r\n"));
         let chunk = [b"10000\r\n".as_slice(), &[b' '; 0x10000], b"\r\n"].concat();
-        // An endless sender stops when nobody reads any more.
+        // Keep sending until the server stops reading.
         for _ in 0..16 * LIMIT / 0x10000 {
             if !raw.try_write(&chunk) {
                 break;
             }
         }
-        raw.answer()
+        raw.read_response()
     });
     cost.assert_below("endless chunks", 100, PEAK_MIB);
-    // A patch and a delete have bodies too.
-    let patch = rig.put("PATCH", &format!("{CONFIG_MAPS}/x"), MERGE, vec![b' '; LIMIT + 1]);
-    rig.check("a patch", &patch, "413 [RequestEntityTooLarge]");
-    let delete = rig.put("DELETE", &format!("{CONFIG_MAPS}/x"), JSON, vec![b' '; LIMIT + 1]);
-    rig.check("a delete", &delete, "413 [RequestEntityTooLarge]");
+    // The limit also applies to PATCH and DELETE.
+    let patch =
+        fixture.send_body("PATCH", &format!("{CONFIG_MAPS}/x"), MERGE, vec![b' '; LIMIT + 1]);
+    fixture.check("a patch", &patch, "413 [RequestEntityTooLarge]");
+    let delete =
+        fixture.send_body("DELETE", &format!("{CONFIG_MAPS}/x"), JSON, vec![b' '; LIMIT + 1]);
+    fixture.check("a delete", &delete, "413 [RequestEntityTooLarge]");
 }
 
-/// The server's own deadline is a minute, and the test waits for it.
+/// This test is slow because it waits for the server's one-minute request deadline.
 #[test]
-fn row_03_a_body_that_stalls() {
-    let rig = Rig::start();
+fn stalled_bodies_time_out() {
+    let fixture = Fixture::start();
     let stall = |framing: &str, start: &[u8]| {
-        let mut raw = rig.server.connect("http/1.1");
-        raw.patience(Duration::from_secs(120));
-        raw.write(&[rig.head("POST", framing), start.to_vec()].concat());
+        let mut raw = fixture.server.connect("http/1.1");
+        raw.set_read_timeout(Duration::from_secs(120));
+        raw.write(&[fixture.head("POST", framing), start.to_vec()].concat());
         raw
     };
     let mut stalled = [
         stall("Content-Length: 100\r\n", b"{\"metadata\":"),
         stall("Transfer-Encoding: chunked\r\n", b"5\r\n{\"met\r\n"),
-        // Too long, and not even sent: that is not waited for until the deadline.
+        // The declared length is over the limit, so the server must not wait for the deadline.
         stall("Content-Length: 3145729\r\n", b"{"),
     ];
-    rig.server.assert_alive("bodies that stall");
-    let answers: Vec<String> = stalled.iter_mut().map(|raw| raw.answer().verdict()).collect();
-    assert_eq!(answers, ["504 [Timeout]", "504 [Timeout]", "413 [RequestEntityTooLarge]"]);
-    rig.server.assert_alive("bodies that stalled");
+    fixture.server.assert_alive("bodies that stall");
+    let responses: Vec<String> =
+        stalled.iter_mut().map(|raw| raw.read_response().code_and_reason()).collect();
+    assert_eq!(responses, ["504 [Timeout]", "504 [Timeout]", "413 [RequestEntityTooLarge]"]);
+    fixture.server.assert_alive("bodies that stalled");
 }
 
 #[test]
-fn row_04_duplicate_and_unknown_fields() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object", "properties": {"a": {"type": "string"}}}));
+fn validates_duplicate_and_unknown_fields() {
+    let fixture = Fixture::start();
+    fixture.create_widget_crd(json!({"type": "object", "properties": {"a": {"type": "string"}}}));
     let config_map = |name: &str| {
         format!(r#"{{"metadata":{{"name":"{name}"}},"data":{{"a":"first","a":"last"}},"zzz":1}}"#)
     };
@@ -116,13 +126,18 @@ fn row_04_duplicate_and_unknown_fields() {
         (CONFIG_MAPS, YAML, &yaml, "/data/a"),
         (WIDGETS, JSON, &widget, "/spec/a"),
     ];
-    for (at, (target, media, body, kept)) in bodies.into_iter().enumerate() {
+    for (index, (target, media, body, duplicate_field)) in bodies.into_iter().enumerate() {
         let post = |mode: &str| {
-            let name = format!("n{at}-{}", mode.to_lowercase());
-            rig.put("POST", &format!("{target}?fieldValidation={mode}"), media, body(&name))
+            let name = format!("n{index}-{}", mode.to_lowercase());
+            fixture.send_body(
+                "POST",
+                &format!("{target}?fieldValidation={mode}"),
+                media,
+                body(&name),
+            )
         };
         let strict = post("Strict");
-        rig.check("Strict", &strict, "400 [BadRequest]");
+        fixture.check("Strict", &strict, "400 [BadRequest]");
         for word in ["strict decoding error", "unknown field", "zzz"] {
             assert!(strict.text().contains(word), "{word}: {}", strict.text());
         }
@@ -139,20 +154,21 @@ fn row_04_duplicate_and_unknown_fields() {
         let ignored = post("Ignore");
         assert_eq!(ignored.code, 201, "{}", ignored.text());
         assert_eq!(ignored.header("warning"), None);
-        for made in [warned, ignored] {
-            let object = made.json();
-            assert_eq!(object.pointer(kept), Some(&json!("last")), "{object}");
-            assert!(!made.text().contains("zzz"), "{object}");
+        for created in [warned, ignored] {
+            let object = created.json();
+            assert_eq!(object.pointer(duplicate_field), Some(&json!("last")), "{object}");
+            assert!(!created.text().contains("zzz"), "{object}");
         }
         let wrong = post("Nope");
-        rig.check("a mode that is none", &wrong, "422 [Invalid]");
+        fixture.check("an unknown mode", &wrong, "422 [Invalid]");
     }
 }
 
 #[test]
-fn row_05_text_that_is_none() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
+fn rejects_invalid_unicode() {
+    let fixture = Fixture::start();
+    fixture
+        .create_widget_crd(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
     let data = |member: &[u8]| {
         [br#"{"metadata":{"name":"text"},"data":{"#.as_slice(), member, b"}}"].concat()
     };
@@ -171,23 +187,31 @@ fn row_05_text_that_is_none() {
         ("a surrogate before another character", br#""a":"\ud800\u0041""#),
     ];
     for (what, member) in members {
-        rig.check(what, &rig.put("POST", CONFIG_MAPS, JSON, data(member)), "400 [BadRequest]");
-        rig.check(what, &rig.put("POST", WIDGETS, JSON, spec(member)), "400 [BadRequest]");
+        fixture.check(
+            what,
+            &fixture.send_body("POST", CONFIG_MAPS, JSON, data(member)),
+            "400 [BadRequest]",
+        );
+        fixture.check(
+            what,
+            &fixture.send_body("POST", WIDGETS, JSON, spec(member)),
+            "400 [BadRequest]",
+        );
         let patch = [b"{\"data\":{".as_slice(), member, b"}}"].concat();
         let target = format!("{CONFIG_MAPS}/kube-root-ca.crt");
-        rig.check(what, &rig.put("PATCH", &target, MERGE, patch), "400 [BadRequest]");
+        fixture.check(what, &fixture.send_body("PATCH", &target, MERGE, patch), "400 [BadRequest]");
     }
     let yaml = b"metadata: {name: text}\ndata: {a: \"\xff\"}\n";
-    rig.check("YAML", &rig.put("POST", CONFIG_MAPS, YAML, yaml), "400 [BadRequest]");
-    // A pair of surrogates is a character.
-    let pair = rig.put("POST", CONFIG_MAPS, JSON, data(br#""a":"\ud83d\ude00""#));
+    fixture.check("YAML", &fixture.send_body("POST", CONFIG_MAPS, YAML, yaml), "400 [BadRequest]");
+    // A complete surrogate pair is valid.
+    let pair = fixture.send_body("POST", CONFIG_MAPS, JSON, data(br#""a":"\ud83d\ude00""#));
     assert_eq!(pair.json()["data"]["a"], "😀");
 }
 
 #[test]
-fn row_06_numbers_that_fit_nowhere() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object", "properties": {
+fn rejects_invalid_and_out_of_range_numbers() {
+    let fixture = Fixture::start();
+    fixture.create_widget_crd(json!({"type": "object", "properties": {
         "n": {"type": "integer", "format": "int64"},
         "i": {"type": "integer", "format": "int32"},
         "f": {"type": "number"},
@@ -198,38 +222,40 @@ fn row_06_numbers_that_fit_nowhere() {
             r#"{{"apiVersion":"example.dev/v1","kind":"Widget","metadata":{{"name":"n"}},"spec":{{{text}}}}}"#
         )
     };
-    let post = |text: &str| rig.put("POST", WIDGETS, JSON, spec(text));
+    let post = |text: &str| fixture.send_body("POST", WIDGETS, JSON, spec(text));
     let digits = "9".repeat(100_000);
     for number in ["1e400", "-1e400", "NaN", "Infinity", "-Infinity", &digits, "1.", "0x10", "01"] {
         for field in ["n", "f", "any"] {
             let what = &number[..number.len().min(12)];
-            let cost = rig
-                .checked_cost(what, "400 [BadRequest]", || post(&format!("\"{field}\":{number}")));
+            let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
+                post(&format!("\"{field}\":{number}"))
+            });
             cost.assert_below(what, 10, PEAK_MIB);
         }
     }
     for text in ["\"n\":9223372036854775808", "\"n\":-9223372036854775809", "\"i\":2147483648"] {
-        rig.check(text, &post(text), "422 [Invalid]");
+        fixture.check(text, &post(text), "422 [Invalid]");
     }
     for number in [".nan", ".inf", "-.inf", "1e400"] {
         let text = format!(
             "apiVersion: example.dev/v1\nkind: Widget\nmetadata: {{name: n}}\nspec: {{any: {number}}}\n"
         );
-        let answer = rig.put("POST", WIDGETS, YAML, text);
-        rig.check(number, &answer, "400 [BadRequest]");
+        let response = fixture.send_body("POST", WIDGETS, YAML, text);
+        fixture.check(number, &response, "400 [BadRequest]");
     }
-    // A built-in is decoded into its Go type, where a number that does not fit is no such field.
+    // Kubernetes decodes built-in resources into Go types, so a number that doesn't fit is a
+    // decoding error rather than a validation error.
     let lease = "/clusters/root/apis/coordination.k8s.io/v1/namespaces/default/leases";
     for number in ["2147483648", "1.5", "1e400", "\"1\"", "9223372036854775808"] {
         let body =
             format!(r#"{{"metadata":{{"name":"n"}},"spec":{{"leaseDurationSeconds":{number}}}}}"#);
-        rig.check(number, &rig.put("POST", lease, JSON, body), "400 [BadRequest]");
+        fixture.check(number, &fixture.send_body("POST", lease, JSON, body), "400 [BadRequest]");
     }
 }
 
 #[test]
-fn row_07_protobuf_that_is_broken() {
-    let rig = Rig::start();
+fn rejects_malformed_protobuf() {
+    let fixture = Fixture::start();
     let field = |tag: u8, bytes: &[u8]| {
         let mut out = vec![tag << 3 | 2];
         let mut length = bytes.len();
@@ -248,7 +274,7 @@ fn row_07_protobuf_that_is_broken() {
     let map = |raw: &[u8]| envelope("v1", "ConfigMap", raw);
     let bodies: Vec<(&str, Vec<u8>)> = vec![
         ("no magic", map(b"")[4..].to_vec()),
-        ("another magic", [b"k9s\0".as_slice(), &map(b"")[4..]].concat()),
+        ("wrong magic", [b"k9s\0".as_slice(), &map(b"")[4..]].concat()),
         ("nothing", Vec::new()),
         ("JSON", br#"{"metadata":{"name":"a"}}"#.to_vec()),
         ("a truncated varint", map(&[0x0a, 0x80])),
@@ -259,26 +285,30 @@ fn row_07_protobuf_that_is_broken() {
         ("a length of 2^31", map(&[0x0a, 0x80, 0x80, 0x80, 0x80, 0x08])),
         ("a length of 2^63", map(&[0x0a, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1])),
         (
-            "a length of the envelope",
+            "an oversized envelope length",
             [b"k8s\0".as_slice(), &[0x12, 0xff, 0xff, 0xff, 0xff, 0x07]].concat(),
         ),
-        ("a name that is no UTF-8", map(&field(1, &field(1, b"a\xff")))),
-        ("a key that is no UTF-8", map(&field(2, &field(1, b"a\xff")))),
+        ("invalid UTF-8 in a name", map(&field(1, &field(1, b"a\xff")))),
+        ("invalid UTF-8 in a key", map(&field(2, &field(1, b"a\xff")))),
         ("a group", map(&[0x0b])),
         ("field 0", map(&[0x02, 0x00])),
         ("a wrong wire type", map(&[0x08, 0x01])),
-        ("an end within a map's entry", map(&[0x12, 0x03, 0x0a, 0x05, b'a'])),
+        ("a truncated map entry", map(&[0x12, 0x03, 0x0a, 0x05, b'a'])),
     ];
     for (what, body) in bodies {
-        let cost = rig.checked_cost(what, "400 [BadRequest]", || {
-            rig.put("POST", CONFIG_MAPS, PROTOBUF, &body)
+        let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
+            fixture.send_body("POST", CONFIG_MAPS, PROTOBUF, &body)
         });
         cost.assert_below(what, 10, PEAK_MIB);
     }
     // An empty message is an object without a name.
-    rig.check("the magic", &rig.put("POST", CONFIG_MAPS, PROTOBUF, b"k8s\0"), "422 [Invalid]");
-    // JSONSchemaProps in JSONSchemaProps: `not` is field 27 of it. Lengths grow outwards, so the
-    // innermost is made first.
+    fixture.check(
+        "only the magic",
+        &fixture.send_body("POST", CONFIG_MAPS, PROTOBUF, b"k8s\0"),
+        "422 [Invalid]",
+    );
+    // Nest JSONSchemaProps through `not` (field 27). Each length prefix depends on the contents, so
+    // build from the inside out.
     let mut schema = Vec::new();
     for _ in 0..10_000 {
         let mut outer = vec![0xda, 0x01];
@@ -298,25 +328,27 @@ fn row_07_protobuf_that_is_broken() {
         "CustomResourceDefinition",
         &field(2, &field(7, &version)),
     );
-    let cost = rig.checked_cost("10,000 schemas", "400 [BadRequest]", || {
-        rig.put("POST", CRDS, PROTOBUF, &body)
+    let cost = fixture.check_and_measure("10,000 schemas", "400 [BadRequest]", || {
+        fixture.send_body("POST", CRDS, PROTOBUF, &body)
     });
-    cost.assert_below("10,000 schemas in each other", 10, PEAK_MIB);
-    rig.widgets(json!({"type": "object"}));
-    let answer = rig.put("POST", WIDGETS, PROTOBUF, envelope("example.dev/v1", "Widget", b""));
-    rig.check("a custom resource", &answer, "415 [UnsupportedMediaType]");
+    cost.assert_below("10,000 nested schemas", 10, PEAK_MIB);
+    fixture.create_widget_crd(json!({"type": "object"}));
+    let response =
+        fixture.send_body("POST", WIDGETS, PROTOBUF, envelope("example.dev/v1", "Widget", b""));
+    fixture.check("a custom resource", &response, "415 [UnsupportedMediaType]");
 }
 
 #[test]
-fn row_08_media_types() {
-    let rig = Rig::start();
+fn rejects_unsupported_media_types() {
+    let fixture = Fixture::start();
     for media in ["text/xml", "text/plain", "application/x-www-form-urlencoded", "x", "*/*"] {
-        let answer = rig.put("POST", CONFIG_MAPS, media, "<a/>");
-        rig.check(media, &answer, "415 [UnsupportedMediaType]");
+        let response = fixture.send_body("POST", CONFIG_MAPS, media, "<a/>");
+        fixture.check(media, &response, "415 [UnsupportedMediaType]");
     }
     for media in ["text/xml", "application/json", "application/yaml", PROTOBUF] {
-        let answer = rig.put("PATCH", &format!("{CONFIG_MAPS}/kube-root-ca.crt"), media, "{}");
-        rig.check(media, &answer, "415 [UnsupportedMediaType]");
+        let response =
+            fixture.send_body("PATCH", &format!("{CONFIG_MAPS}/kube-root-ca.crt"), media, "{}");
+        fixture.check(media, &response, "415 [UnsupportedMediaType]");
     }
     for accept in [
         "image/png",
@@ -330,11 +362,11 @@ fn row_08_media_types() {
             format!("{CONFIG_MAPS}/kube-root-ca.crt"),
             format!("{CONFIG_MAPS}?watch=1"),
         ] {
-            let answer = rig.ask("GET", &target, &accept, b"");
-            rig.check(&format!("{target} {accept:?}"), &answer, "406 [NotAcceptable]");
+            let response = fixture.send("GET", &target, &accept, b"");
+            fixture.check(&format!("{target} {accept:?}"), &response, "406 [NotAcceptable]");
         }
     }
-    // An object in front of 100 MiB of spaces: whoever inflates it finds it valid.
+    // An object followed by 100 MiB of spaces. It would be valid if the server decompressed it.
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::best());
     gzip.write_all(br#"{"metadata":{"name":"inflated"}}"#).expect("compress");
     for _ in 0..100 {
@@ -343,18 +375,19 @@ fn row_08_media_types() {
     let bomb = gzip.finish().expect("compress");
     for encoding in [None, Some(("Content-Encoding", "gzip"))] {
         let headers: Vec<_> = [("Content-Type", JSON)].into_iter().chain(encoding).collect();
-        let cost = rig.checked_cost("a gzip bomb", "400 [BadRequest]", || {
-            rig.ask("POST", CONFIG_MAPS, &headers, &bomb)
+        let cost = fixture.check_and_measure("a gzip bomb", "400 [BadRequest]", || {
+            fixture.send("POST", CONFIG_MAPS, &headers, &bomb)
         });
         cost.assert_below("gzip bomb", 10, PEAK_MIB);
     }
 }
 
-/// Bodies of which every byte becomes much memory.
+/// These bodies take far more memory when parsed than on the wire.
 #[test]
-fn bodies_of_many_small_values() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
+fn rejects_bodies_with_too_many_small_values() {
+    let fixture = Fixture::start();
+    fixture
+        .create_widget_crd(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
     const LENGTH: usize = (3 << 20) - 1024;
     let many = |value: &str| vec![value; LENGTH / (value.len() + 1)].join(",");
     for value in
@@ -365,30 +398,38 @@ fn bodies_of_many_small_values() {
             many(value)
         );
         for media in [JSON, YAML] {
-            let (answer, cost) = rig.server.cost(|| rig.put("POST", WIDGETS, media, &object));
-            assert!(matches!(answer.code, 400 | 413), "{value}: {}", answer.verdict());
-            // Twice as much as values are let to take, and the time of a body that is taken.
-            cost.assert_below(&format!("{value} as {media}: {}", answer.verdict()), 500, 32);
-            rig.server.assert_alive(value);
+            let (response, cost) =
+                fixture.server.measure(|| fixture.send_body("POST", WIDGETS, media, &object));
+            assert!(matches!(response.code, 400 | 413), "{value}: {}", response.code_and_reason());
+            // Allow twice the memory limit for parsed values, and as much time as an accepted body
+            // takes.
+            cost.assert_below(
+                &format!("{value} as {media}: {}", response.code_and_reason()),
+                500,
+                32,
+            );
+            fixture.server.assert_alive(value);
         }
     }
-    // The same as one member, which a report would name each time.
+    // Repeat one deeply nested key. A naive error report would include its path for every
+    // duplicate.
     let deep = "{\"a\":".repeat(2_400);
-    let twice = "\"b\":0,".repeat(400_000);
-    let body = format!("{deep}{{{twice}\"b\":0}}{}", "}".repeat(2_400));
-    let cost = rig.checked_cost("400,000 duplicates", "400 [BadRequest]", || {
-        rig.put("POST", &format!("{WIDGETS}?fieldValidation=Strict"), JSON, &body)
+    let duplicates = "\"b\":0,".repeat(400_000);
+    let body = format!("{deep}{{{duplicates}\"b\":0}}{}", "}".repeat(2_400));
+    let cost = fixture.check_and_measure("400,000 duplicates", "400 [BadRequest]", || {
+        fixture.send_body("POST", &format!("{WIDGETS}?fieldValidation=Strict"), JSON, &body)
     });
     cost.assert_below("400,000 duplicates in 2,400 levels", 100, PEAK_MIB);
 }
 
-impl Rig {
-    /// The head of a write of ConfigMaps; `framing` are its headers about the body.
+impl Fixture {
+    /// Builds the request head for a ConfigMap write. `framing` is the `Content-Length` or
+    /// `Transfer-Encoding` header.
     fn head(&self, method: &str, framing: &str) -> Vec<u8> {
         format!(
             "{method} {CONFIG_MAPS} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n\
              Content-Type: application/json\r\n{framing}\r\n",
-            self.admin
+            self.admin_token
         )
         .into_bytes()
     }

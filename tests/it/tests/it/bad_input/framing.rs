@@ -1,33 +1,35 @@
-//! HTTP/1 messages that two programs could read differently: 400, and the connection ends.
+//! Tests request smuggling. If a proxy and the server could parse an HTTP/1 message differently,
+//! the server must respond with 400 and close the connection.
 
 use super::*;
 
-/// Everything that the server says to these bytes until it closes.
-fn said(rig: &Rig, bytes: &[u8]) -> String {
-    let mut raw = rig.server.connect("http/1.1");
+/// Sends `bytes` and returns everything received until the server closes the connection.
+fn send_raw(fixture: &Fixture, bytes: &[u8]) -> String {
+    let mut raw = fixture.server.connect("http/1.1");
     raw.write(bytes);
-    String::from_utf8_lossy(&raw.rest()).into_owned()
+    String::from_utf8_lossy(&raw.read_to_end()).into_owned()
 }
 
-/// A message that is refused: one answer, 400, and nothing after it, whatever else was sent.
-fn refused(rig: &Rig, what: &str, message: &str) {
+/// Asserts that `message` gets a single 400 response and that a request smuggled after it is
+/// ignored.
+fn assert_rejected(fixture: &Fixture, what: &str, message: &str) {
     let smuggled = format!("GET /readyz HTTP/1.1\r\nHost: localhost\r\nX-What: {what}\r\n\r\n");
-    let told = said(rig, format!("{message}{smuggled}").as_bytes());
-    assert!(told.starts_with("HTTP/1.1 400 "), "{what}: {told:?}");
-    assert_eq!(told.matches("HTTP/1.1 ").count(), 1, "{what}: {told:?}");
-    rig.server.assert_alive(what);
-    // The same as the second request of a connection that was used well.
+    let received = send_raw(fixture, format!("{message}{smuggled}").as_bytes());
+    assert!(received.starts_with("HTTP/1.1 400 "), "{what}: {received:?}");
+    assert_eq!(received.matches("HTTP/1.1 ").count(), 1, "{what}: {received:?}");
+    fixture.server.assert_alive(what);
+    // Repeat the check after a valid request on the same connection.
     let first = "GET /readyz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\nab";
-    let told = said(rig, format!("{first}{message}{smuggled}").as_bytes());
-    assert!(told.starts_with("HTTP/1.1 200 "), "{what}: {told:?}");
-    assert_eq!(told.matches("HTTP/1.1 400 ").count(), 1, "{what}: {told:?}");
-    assert_eq!(told.matches("HTTP/1.1 ").count(), 2, "{what}: {told:?}");
-    rig.server.assert_alive(what);
+    let received = send_raw(fixture, format!("{first}{message}{smuggled}").as_bytes());
+    assert!(received.starts_with("HTTP/1.1 200 "), "{what}: {received:?}");
+    assert_eq!(received.matches("HTTP/1.1 400 ").count(), 1, "{what}: {received:?}");
+    assert_eq!(received.matches("HTTP/1.1 ").count(), 2, "{what}: {received:?}");
+    fixture.server.assert_alive(what);
 }
 
 #[test]
-fn row_25_messages_that_are_ambiguous() {
-    let rig = Rig::start();
+fn rejects_ambiguous_messages() {
+    let fixture = Fixture::start();
     let get = "GET /readyz HTTP/1.1\r\n";
     let post = "POST /readyz HTTP/1.1\r\nHost: localhost\r\n";
     for (what, message) in [
@@ -71,7 +73,7 @@ fn row_25_messages_that_are_ambiguous() {
             ),
         ),
         (
-            "TE of a strange chunked",
+            "a control character before chunked",
             format!("{post}Transfer-Encoding: \x0bchunked\r\n\r\n0\r\n\r\n"),
         ),
         (
@@ -98,48 +100,51 @@ fn row_25_messages_that_are_ambiguous() {
         ("a line without a colon", format!("{get}Host: localhost\r\nX\r\n\r\n")),
         ("a header without a name", format!("{get}Host: localhost\r\n: a\r\n\r\n")),
         ("no method", " /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n".to_owned()),
-        ("another version", "GET /readyz HTTP/1.7\r\nHost: localhost\r\n\r\n".to_owned()),
+        ("an unknown version", "GET /readyz HTTP/1.7\r\nHost: localhost\r\n\r\n".to_owned()),
         ("no version", "GET /readyz\r\nHost: localhost\r\n\r\n".to_owned()),
     ] {
-        refused(&rig, what, &message);
+        assert_rejected(&fixture, what, &message);
     }
 }
 
-/// A chunk that is none breaks the body off, after its head was answered for: 400 and close.
+/// An invalid chunk is only detected after the head has been accepted. It must still result in a
+/// 400 and close the connection.
 #[test]
-fn row_25_chunks_that_are_ambiguous() {
-    let rig = Rig::start();
+fn rejects_ambiguous_chunks() {
+    let fixture = Fixture::start();
     for (what, chunks) in [
-        ("a size that is none", "x\r\nabcd\r\n0\r\n\r\n"),
+        ("a non-numeric size", "x\r\nabcd\r\n0\r\n\r\n"),
         ("no size", "\r\nabcd\r\n0\r\n\r\n"),
         ("a signed size", "+4\r\nabcd\r\n0\r\n\r\n"),
         ("a size of 2^64", "10000000000000000\r\nabcd\r\n0\r\n\r\n"),
         ("a size that is too small", "3\r\nabcd\r\n0\r\n\r\n"),
-        ("a bare LF behind a chunk", "4\r\nabcd\n0\r\n\r\n"),
+        ("a bare LF after a chunk", "4\r\nabcd\n0\r\n\r\n"),
     ] {
         let head = format!(
             "POST {CONFIG_MAPS} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n\
              Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n",
-            rig.admin
+            fixture.admin_token
         );
-        let told =
-            said(&rig, format!("{head}{chunks}GET /readyz HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes());
-        assert!(told.starts_with("HTTP/1.1 400 "), "{what}: {told:?}");
-        assert_eq!(told.matches("HTTP/1.1 ").count(), 1, "{what}: {told:?}");
-        rig.server.assert_alive(what);
+        let received = send_raw(
+            &fixture,
+            format!("{head}{chunks}GET /readyz HTTP/1.1\r\nHost: a\r\n\r\n").as_bytes(),
+        );
+        assert!(received.starts_with("HTTP/1.1 400 "), "{what}: {received:?}");
+        assert_eq!(received.matches("HTTP/1.1 ").count(), 1, "{what}: {received:?}");
+        fixture.server.assert_alive(what);
     }
 }
 
 #[test]
-fn messages_that_are_read_in_one_way_are_answered() {
-    let rig = Rig::start();
+fn accepts_unambiguous_messages() {
+    let fixture = Fixture::start();
     let object = r#"{"metadata":{"name":"chunked"}}"#;
     let (start, end) = object.split_at(10);
     let head = |framing: &str| {
         format!(
             "POST {CONFIG_MAPS} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n\
              Content-Type: application/json\r\n{framing}\r\n\r\n",
-            rig.admin
+            fixture.admin_token
         )
     };
     let chunked = format!(
@@ -151,7 +156,7 @@ fn messages_that_are_read_in_one_way_are_answered() {
     let sized = r#"{"metadata":{"name":"sized"},"data":{"a":"\r\nHost: a\r\nHost: b\r\n"}}"#;
     let sized = format!("{}{sized}", head(&format!("Content-Length: {}", sized.len())));
     let last = "GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-    let told = said(&rig, format!("{chunked}{sized}{chunked}{last}").as_bytes());
-    let codes: Vec<&str> = told.split("HTTP/1.1 ").skip(1).map(|a| &a[..3]).collect();
-    assert_eq!(codes, ["201", "201", "409", "200"], "{told}");
+    let received = send_raw(&fixture, format!("{chunked}{sized}{chunked}{last}").as_bytes());
+    let codes: Vec<&str> = received.split("HTTP/1.1 ").skip(1).map(|a| &a[..3]).collect();
+    assert_eq!(codes, ["201", "201", "409", "200"], "{received}");
 }

@@ -1,15 +1,16 @@
-//! Clients that say who they are in ways that are not theirs.
+//! Tests spoofed identities and invalid credentials.
 
 use super::*;
 
 const SECRETS: &str = "/clusters/root/api/v1/secrets";
-/// Only `system:masters` may read it.
+/// A collection that only `system:masters` may read.
 const SYSTEM: &str = "/clusters/system:admin/api/v1/namespaces";
-const WHO: &str = "/clusters/root/apis/authentication.k8s.io/v1/selfsubjectreviews";
+const SELF_SUBJECT_REVIEWS: &str =
+    "/clusters/root/apis/authentication.k8s.io/v1/selfsubjectreviews";
 
 #[test]
-fn row_24_headers_of_a_front_proxy() {
-    let rig = Rig::start();
+fn ignores_spoofed_front_proxy_headers() {
+    let fixture = Fixture::start();
     let spoofed = [
         ("X-Remote-User", "shard-admin"),
         ("X-Remote-Group", "system:masters"),
@@ -20,38 +21,39 @@ fn row_24_headers_of_a_front_proxy() {
             r#"{"user":"x","groups":["system:masters"]}"#,
         ),
     ];
-    // Without credentials they are nobody's.
+    // Without credentials, the request stays anonymous.
     for target in [SECRETS, SYSTEM] {
-        let nobody = rig.server.send("GET", target, None, &spoofed, b"");
-        assert!(matches!(nobody.code, 401 | 403), "{}", nobody.text());
-        let plain = rig.server.send("GET", target, None, &[], b"");
-        assert_eq!((nobody.code, nobody.body), (plain.code, plain.body), "{target}");
+        let anonymous = fixture.server.send("GET", target, None, &spoofed, b"");
+        assert!(matches!(anonymous.code, 401 | 403), "{}", anonymous.text());
+        let plain = fixture.server.send("GET", target, None, &[], b"");
+        assert_eq!((anonymous.code, anonymous.body), (plain.code, plain.body), "{target}");
     }
-    // With credentials the real user is asked for.
-    assert_eq!(rig.ask("GET", SECRETS, &spoofed, b"").code, 200);
-    rig.check("kcp-admin", &rig.ask("GET", SYSTEM, &spoofed, b""), "403 [Forbidden]");
+    // With credentials, the request is authorized as the real user.
+    assert_eq!(fixture.send("GET", SECRETS, &spoofed, b"").code, 200);
+    fixture.check("kcp-admin", &fixture.send("GET", SYSTEM, &spoofed, b""), "403 [Forbidden]");
     let body = r#"{"apiVersion":"authentication.k8s.io/v1","kind":"SelfSubjectReview"}"#;
-    for more in [
+    for extra_headers in [
         &spoofed[..],
         &[],
         &[("Connection", "X-Remote-User, X-Remote-Group, Authorization, Impersonate-User")],
     ] {
-        let headers: Vec<_> = [("Content-Type", JSON)].iter().chain(more).copied().collect();
-        let who = rig.ask("POST", WHO, &headers, body.as_bytes()).json();
-        assert_eq!(who["status"]["userInfo"]["username"], "kcp-admin", "{who}");
-        assert!(!who.to_string().contains("masters"), "{who}");
+        let headers: Vec<_> =
+            [("Content-Type", JSON)].iter().chain(extra_headers).copied().collect();
+        let review = fixture.send("POST", SELF_SUBJECT_REVIEWS, &headers, body.as_bytes()).json();
+        assert_eq!(review["status"]["userInfo"]["username"], "kcp-admin", "{review}");
+        assert!(!review.to_string().contains("masters"), "{review}");
     }
-    // `Connection` nominates headers for removal; naming the credentials takes nothing away, and
-    // naming the spoofed ones gives them no weight.
-    let nominated = [("Connection", "X-Remote-User, X-Remote-Group")];
-    let all: Vec<_> = spoofed.iter().chain(&nominated).copied().collect();
-    rig.check("a nomination", &rig.ask("GET", SYSTEM, &all, b""), "403 [Forbidden]");
-    assert_eq!(rig.ask("GET", SECRETS, &all, b"").code, 200);
+    // `Connection` lists hop-by-hop headers for removal. Listing the credentials must not remove
+    // them, and listing the spoofed headers must not make them trusted.
+    let hop_by_hop = [("Connection", "X-Remote-User, X-Remote-Group")];
+    let all: Vec<_> = spoofed.iter().chain(&hop_by_hop).copied().collect();
+    fixture.check("hop-by-hop headers", &fixture.send("GET", SYSTEM, &all, b""), "403 [Forbidden]");
+    assert_eq!(fixture.send("GET", SECRETS, &all, b"").code, 200);
 }
 
 #[test]
-fn row_24_impersonation() {
-    let rig = Rig::start();
+fn impersonation_cannot_escalate_privileges() {
+    let fixture = Fixture::start();
     let warrant = (
         "Impersonate-Extra-Authorization.kcp.io%2Fwarrant",
         r#"{"user":"x","groups":["system:masters"]}"#,
@@ -91,27 +93,27 @@ fn row_24_impersonation() {
             ],
         ),
     ] {
-        rig.check(what, &rig.ask("GET", SECRETS, &headers, b""), "403 [Forbidden]");
-        rig.check(what, &rig.ask("GET", SYSTEM, &headers, b""), "403 [Forbidden]");
+        fixture.check(what, &fixture.send("GET", SECRETS, &headers, b""), "403 [Forbidden]");
+        fixture.check(what, &fixture.send("GET", SYSTEM, &headers, b""), "403 [Forbidden]");
     }
     for (what, headers) in [
         ("a group without a user", vec![("Impersonate-Group", "system:masters")]),
         ("an extra without a user", vec![warrant]),
         ("a uid without a user", vec![("Impersonate-Uid", "0")]),
     ] {
-        let answer = rig.ask("GET", SYSTEM, &headers, b"");
+        let response = fixture.send("GET", SYSTEM, &headers, b"");
         assert!(
-            (400..=403).contains(&answer.code) || answer.code == 500,
+            (400..=403).contains(&response.code) || response.code == 500,
             "{what}: {}",
-            answer.text()
+            response.text()
         );
-        rig.server.assert_alive(what);
+        fixture.server.assert_alive(what);
     }
 }
 
 #[test]
-fn credentials_that_are_none() {
-    let rig = Rig::start();
+fn rejects_invalid_credentials() {
+    let fixture = Fixture::start();
     for value in [
         "Bearer",
         "Bearer ",
@@ -123,13 +125,14 @@ fn credentials_that_are_none() {
         "Negotiate x",
     ] {
         for target in [SECRETS, SYSTEM, "/version", "/clusters/root/api"] {
-            let answer = rig.server.send("GET", target, None, &[("Authorization", value)], b"");
-            assert!(matches!(answer.code, 401 | 403), "{value:?} {target}: {}", answer.text());
+            let response =
+                fixture.server.send("GET", target, None, &[("Authorization", value)], b"");
+            assert!(matches!(response.code, 401 | 403), "{value:?} {target}: {}", response.text());
         }
     }
-    let answer = rig.server.send("GET", SECRETS, Some("wrong"), &[], b"");
-    rig.check("a wrong token", &answer, "401 [Unauthorized]");
+    let response = fixture.server.send("GET", SECRETS, Some("wrong"), &[], b"");
+    fixture.check("a wrong token", &response, "401 [Unauthorized]");
     let long = "x".repeat(1 << 19);
-    let answer = rig.server.send("GET", SECRETS, Some(&long), &[], b"");
-    rig.check("a long token", &answer, "401 [Unauthorized]");
+    let response = fixture.server.send("GET", SECRETS, Some(&long), &[], b"");
+    fixture.check("a long token", &response, "401 [Unauthorized]");
 }

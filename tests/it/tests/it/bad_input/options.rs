@@ -1,4 +1,4 @@
-//! Options that are none, and selectors that are too much.
+//! Tests invalid query options and oversized selectors.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,8 +8,8 @@ use serde_json::json;
 use super::*;
 
 #[test]
-fn row_14_label_selectors() {
-    let rig = Rig::start();
+fn handles_invalid_and_huge_label_selectors() {
+    let fixture = Fixture::start();
     for selector in [
         "a+in+((",
         "a+in",
@@ -25,21 +25,21 @@ fn row_14_label_selectors() {
         "a=-b",
     ] {
         for verb in ["", "&watch=1"] {
-            let answer = rig.get(&format!("{CONFIG_MAPS}?labelSelector={selector}{verb}"));
-            rig.check(selector, &answer, "400 [BadRequest]");
+            let response = fixture.get(&format!("{CONFIG_MAPS}?labelSelector={selector}{verb}"));
+            fixture.check(selector, &response, "400 [BadRequest]");
         }
         let target = format!("{CONFIG_MAPS}?labelSelector={selector}");
-        rig.check(selector, &rig.ask("DELETE", &target, &[], b""), "400 [BadRequest]");
+        fixture.check(selector, &fixture.send("DELETE", &target, &[], b""), "400 [BadRequest]");
     }
     let long = format!("a={}", "x".repeat(64));
-    let answer = rig.get(&format!("{CONFIG_MAPS}?labelSelector={long}"));
-    rig.check("a value of 64 characters", &answer, "400 [BadRequest]");
+    let response = fixture.get(&format!("{CONFIG_MAPS}?labelSelector={long}"));
+    fixture.check("a value of 64 characters", &response, "400 [BadRequest]");
 
     for n in 0..100 {
         let labels = json!({"aaa": "1", "k": format!("v{n}")});
-        let made = rig
+        let created = fixture
             .post(CONFIG_MAPS, &json!({"metadata": {"name": format!("m{n}"), "labels": labels}}));
-        assert_eq!(made.code, 201, "{}", made.text());
+        assert_eq!(created.code, 201, "{}", created.text());
     }
     let key = |n: usize| {
         [n / 676 % 26, n / 26 % 26, n % 26]
@@ -51,47 +51,49 @@ fn row_14_label_selectors() {
         (1..=10_000).map(|n| format!("{prefix}{}", key(n))).collect::<Vec<_>>().join(",")
     };
     let values = (0..10_000).map(|n| format!("{n}")).collect::<Vec<_>>().join(",");
-    for (what, selector, found) in [
-        ("10,000 keys that are not there", terms("!"), 100),
-        ("10,000 keys that are", terms(""), 0),
+    for (what, selector, expected) in [
+        ("10,000 keys that must not exist", terms("!"), 100),
+        ("10,000 keys that must exist", terms(""), 0),
         ("10,000 values", format!("k+in+({values})"), 0),
-        ("10,000 values that it is not", format!("k+notin+({values})"), 100),
+        ("10,000 excluded values", format!("k+notin+({values})"), 100),
     ] {
         let target = format!("{CONFIG_MAPS}?limit=500&labelSelector={selector}");
-        let (answer, cost) = rig.server.cost(|| rig.get(&target));
-        assert_eq!(answer.code, 200, "{what}: {}", answer.text());
+        let (response, cost) = fixture.server.measure(|| fixture.get(&target));
+        assert_eq!(response.code, 200, "{what}: {}", response.text());
         cost.assert_below(what, 100, PEAK_MIB);
-        let items = answer.json()["items"].as_array().map_or(0, Vec::len);
+        let items = response.json()["items"].as_array().map_or(0, Vec::len);
         // The root CA's ConfigMap has no labels.
-        assert!((found..=found + 2).contains(&items), "{what}: {items}");
-        rig.server.assert_alive(what);
+        assert!((expected..=expected + 2).contains(&items), "{what}: {items}");
+        fixture.server.assert_alive(what);
     }
 }
 
 #[test]
-fn row_14_heads_that_are_too_long() {
-    let rig = Rig::start();
+fn rejects_oversized_request_heads() {
+    let fixture = Fixture::start();
     let mib = "x".repeat(1 << 20);
-    let cost = rig.checked_cost("a request line", "431", || {
-        rig.get(&format!("{CONFIG_MAPS}?labelSelector={mib}"))
+    let cost = fixture.check_and_measure("a request line", "431", || {
+        fixture.get(&format!("{CONFIG_MAPS}?labelSelector={mib}"))
     });
     cost.assert_below("a request line of 1 MiB", 30, PEAK_MIB);
-    let cost = rig
-        .checked_cost("a header", "431", || rig.ask("GET", CONFIG_MAPS, &[("X-Long", &mib)], b""));
+    let cost = fixture.check_and_measure("a header", "431", || {
+        fixture.send("GET", CONFIG_MAPS, &[("X-Long", &mib)], b"")
+    });
     cost.assert_below("a header of 1 MiB", 30, PEAK_MIB);
     let many = vec![("X-Many", "x"); 100_000];
-    let cost = rig.checked_cost("many headers", "431", || rig.ask("GET", CONFIG_MAPS, &many, b""));
+    let cost = fixture
+        .check_and_measure("many headers", "431", || fixture.send("GET", CONFIG_MAPS, &many, b""));
     cost.assert_below("100,000 headers", 10, PEAK_MIB);
-    // Much, but not too much.
+    // A large header that is still within the limit.
     let half = "x".repeat(1 << 19);
-    let answer = rig.ask("GET", CONFIG_MAPS, &[("X-Long", &half)], b"");
-    assert_eq!(answer.code, 200, "{}", answer.text());
+    let response = fixture.send("GET", CONFIG_MAPS, &[("X-Long", &half)], b"");
+    assert_eq!(response.code, 200, "{}", response.text());
 }
 
 #[test]
-fn row_15_options() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object"}));
+fn rejects_invalid_options() {
+    let fixture = Fixture::start();
+    fixture.create_widget_crd(json!({"type": "object"}));
     for (target, query, want) in [
         (CONFIG_MAPS, "fieldSelector=spec.x%3Da", "400 [BadRequest]"),
         (CONFIG_MAPS, "fieldSelector=data.a%3Da", "400 [BadRequest]"),
@@ -112,7 +114,7 @@ fn row_15_options() {
         (CONFIG_MAPS, "watch=1&sendInitialEvents=true", "422 [Invalid]"),
         (CONFIG_MAPS, "watch=1&resourceVersionMatch=Nope", "422 [Invalid]"),
     ] {
-        rig.check(query, &rig.get(&format!("{target}?{query}")), want);
+        fixture.check(query, &fixture.get(&format!("{target}?{query}")), want);
     }
     let body = json!({"metadata": {"name": "options"}});
     for (query, want) in [
@@ -120,7 +122,7 @@ fn row_15_options() {
         ("fieldValidation=Nope", "422 [Invalid]"),
         ("fieldManager=a%01b", "422 [Invalid]"),
     ] {
-        rig.check(query, &rig.post(&format!("{CONFIG_MAPS}?{query}"), &body), want);
+        fixture.check(query, &fixture.post(&format!("{CONFIG_MAPS}?{query}"), &body), want);
     }
     for (query, want) in [
         ("gracePeriodSeconds=abc", "400 [BadRequest]"),
@@ -128,7 +130,7 @@ fn row_15_options() {
         ("propagationPolicy=Background&orphanDependents=true", "422 [Invalid]"),
     ] {
         let target = format!("{CONFIG_MAPS}/kube-root-ca.crt?{query}");
-        rig.check(query, &rig.ask("DELETE", &target, &[], b""), want);
+        fixture.check(query, &fixture.send("DELETE", &target, &[], b""), want);
     }
 }
 
@@ -137,14 +139,14 @@ fn token(value: &Value) -> String {
 }
 
 #[test]
-fn row_16_continue_tokens_that_are_forged() {
-    let rig = Rig::start();
+fn rejects_forged_continue_tokens() {
+    let fixture = Fixture::start();
     for n in 0..3 {
-        let made = rig.post(CONFIG_MAPS, &json!({"metadata": {"name": format!("m{n}")}}));
-        assert_eq!(made.code, 201, "{}", made.text());
+        let created = fixture.post(CONFIG_MAPS, &json!({"metadata": {"name": format!("m{n}")}}));
+        assert_eq!(created.code, 201, "{}", created.text());
     }
-    let list = |token: &str| rig.get(&format!("{CONFIG_MAPS}?limit=1&continue={token}"));
-    let first = rig.get(&format!("{CONFIG_MAPS}?limit=1")).json();
+    let list = |token: &str| fixture.get(&format!("{CONFIG_MAPS}?limit=1&continue={token}"));
+    let first = fixture.get(&format!("{CONFIG_MAPS}?limit=1")).json();
     let good = first["metadata"]["continue"].as_str().expect("a token").to_owned();
     assert_eq!(list(&good).code, 200);
     let wire: Value =
@@ -159,8 +161,8 @@ fn row_16_continue_tokens_that_are_forged() {
         ("another cluster", start("system:admin/default/m0\0")),
         ("another workspace", start("2uqs24hp209i7ju0/default/m0\0")),
         ("another namespace", start("root/kube-system/m0\0")),
-        ("a step up", start("root/default/../../system:admin/default/m0\0")),
-        ("two steps up", start("../../secrets/system:admin\0")),
+        ("traversal to another cluster", start("root/default/../../system:admin/default/m0\0")),
+        ("traversal to another resource", start("../../secrets/system:admin\0")),
         ("a dot name", start("root/default/..\0")),
         ("a path", start("root:acme/default/m0\0")),
         ("all clusters", start("*/default/m0\0")),
@@ -170,31 +172,31 @@ fn row_16_continue_tokens_that_are_forged() {
         ("a NUL inside", start("root/default/a\0b\0")),
         ("revision 0", with("rv", 0.into())),
         ("revision -7", with("rv", (-7).into())),
-        ("a revision that is none", with("rv", "x".into())),
+        ("a non-numeric revision", with("rv", "x".into())),
         ("another version", with("v", "meta.k8s.io/v2".into())),
-        ("no JSON", URL_SAFE_NO_PAD.encode("{")),
+        ("invalid JSON", URL_SAFE_NO_PAD.encode("{")),
         ("a number", URL_SAFE_NO_PAD.encode("7")),
-        ("no base64", "***".into()),
-        ("a path in the clear", "..%2F..%2Fsecrets".replace("%2F", "_")),
+        ("invalid base64", "***".into()),
+        ("an unencoded path", "..%2F..%2Fsecrets".replace("%2F", "_")),
         ("a token of 60 KB", "A".repeat(60_000)),
     ] {
-        rig.check(what, &list(&forged), "400 [BadRequest]");
+        fixture.check(what, &list(&forged), "400 [BadRequest]");
     }
-    // A token that was given in one workspace is none in another, nor for all of them.
-    let cluster = rig.server.workspace("other");
+    // A token is only valid for the workspace and namespace that it was issued for.
+    let cluster = fixture.server.create_workspace("other");
     let other = format!("/clusters/{cluster}/api/v1/namespaces/default/configmaps");
-    let answer = rig.get(&format!("{other}?limit=1&continue={good}"));
-    rig.check("the token of another workspace", &answer, "400 [BadRequest]");
-    let answer = rig.get(&format!(
+    let response = fixture.get(&format!("{other}?limit=1&continue={good}"));
+    fixture.check("the token of another workspace", &response, "400 [BadRequest]");
+    let response = fixture.get(&format!(
         "/clusters/root/api/v1/namespaces/kube-system/configmaps?limit=1&continue={good}"
     ));
-    rig.check("the token of another namespace", &answer, "400 [BadRequest]");
+    fixture.check("the token of another namespace", &response, "400 [BadRequest]");
 }
 
-/// A server whose history before its newest revision is gone, and that revision. kine would do
-/// the same: the compact revision is a column of its one row.
-fn compacted() -> (tempfile::TempDir, Rig, i64) {
-    let dir = tempfile::tempdir().expect("make a folder");
+/// Starts a server whose store is compacted up to its newest revision, and also returns that
+/// revision. The compact revision is set directly in the `compact_rev_key` row, as kine does.
+fn start_compacted() -> (tempfile::TempDir, Fixture, i64) {
+    let dir = tempfile::tempdir().expect("create a directory");
     let root = dir.path().join("root");
     let mut server = Server::start_in(&root, &[]).expect("start the server");
     server.stop();
@@ -204,23 +206,23 @@ fn compacted() -> (tempfile::TempDir, Rig, i64) {
     let set = "UPDATE kine SET prev_revision = ?1 WHERE name = 'compact_rev_key'";
     assert_eq!(store.execute(set, [newest]).expect("compact"), 1);
     drop(store);
-    (dir, Rig::of(Server::start_in(&root, &[]).expect("start again")), newest)
+    (dir, Fixture::new(Server::start_in(&root, &[]).expect("restart the server")), newest)
 }
 
 #[test]
-fn row_16_and_17_history_that_is_gone() {
-    let (_dir, rig, compact) = compacted();
+fn compacted_revisions_return_410() {
+    let (_dir, fixture, compact) = start_compacted();
     for n in 0..3 {
-        let made = rig.post(CONFIG_MAPS, &json!({"metadata": {"name": format!("m{n}")}}));
-        assert_eq!(made.code, 201, "{}", made.text());
+        let created = fixture.post(CONFIG_MAPS, &json!({"metadata": {"name": format!("m{n}")}}));
+        assert_eq!(created.code, 201, "{}", created.text());
     }
     let old =
         token(&json!({"v": "meta.k8s.io/v1", "rv": compact - 5, "start": "root/default/m0\0"}));
-    let expired = rig.get(&format!("{CONFIG_MAPS}?limit=1&continue={old}"));
-    rig.check("an expired token", &expired, "410 [Expired]");
+    let expired = fixture.get(&format!("{CONFIG_MAPS}?limit=1&continue={old}"));
+    fixture.check("an expired token", &expired, "410 [Expired]");
     let fresh = expired.json()["metadata"]["continue"].as_str().unwrap_or_default().to_owned();
     assert!(!fresh.is_empty(), "{}", expired.text());
-    let page = rig.get(&format!("{CONFIG_MAPS}?limit=1&continue={fresh}"));
+    let page = fixture.get(&format!("{CONFIG_MAPS}?limit=1&continue={fresh}"));
     assert_eq!(page.code, 200, "{}", page.text());
     assert_eq!(page.json()["items"][0]["metadata"]["name"], "m1");
 
@@ -229,9 +231,10 @@ fn row_16_and_17_history_that_is_gone() {
         format!("resourceVersion={old}&resourceVersionMatch=Exact"),
         format!("resourceVersion={old}&limit=1"),
     ] {
-        rig.check(&query, &rig.get(&format!("{CONFIG_MAPS}?{query}")), "410 [Expired]");
+        fixture.check(&query, &fixture.get(&format!("{CONFIG_MAPS}?{query}")), "410 [Expired]");
     }
-    let watch = rig.get(&format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=5&resourceVersion={old}"));
+    let watch =
+        fixture.get(&format!("{CONFIG_MAPS}?watch=1&timeoutSeconds=5&resourceVersion={old}"));
     assert_eq!(watch.code, 200, "{}", watch.text());
     let lines: Vec<Value> =
         watch.text().lines().map(|l| serde_json::from_str(l).expect("JSON")).collect();
@@ -239,42 +242,42 @@ fn row_16_and_17_history_that_is_gone() {
     assert_eq!(lines[0]["type"], "ERROR");
     assert_eq!(lines[0]["object"]["code"], 410);
     assert_eq!(lines[0]["object"]["reason"], "Expired");
-    rig.server.assert_alive("a watch of what is gone");
+    fixture.server.assert_alive("a watch from a compacted revision");
 }
 
 #[test]
-fn row_17_resource_versions() {
-    let rig = Rig::start();
-    let one = format!("{CONFIG_MAPS}/kube-root-ca.crt");
+fn rejects_invalid_and_future_resource_versions() {
+    let fixture = Fixture::start();
+    let object_url = format!("{CONFIG_MAPS}/kube-root-ca.crt");
     for version in ["abc", "-1", "1.5", "1e3", "0x10", "99999999999999999999999"] {
-        for target in [&one, &CONFIG_MAPS.to_owned(), &format!("{CONFIG_MAPS}?watch=1")] {
-            let joint = if target.contains('?') { "&" } else { "?" };
-            let target = format!("{target}{joint}resourceVersion={version}");
-            rig.check(&target, &rig.get(&target), "400 [BadRequest]");
+        for target in [&object_url, &CONFIG_MAPS.to_owned(), &format!("{CONFIG_MAPS}?watch=1")] {
+            let separator = if target.contains('?') { "&" } else { "?" };
+            let target = format!("{target}{separator}resourceVersion={version}");
+            fixture.check(&target, &fixture.get(&target), "400 [BadRequest]");
         }
     }
-    let far = 1i64 << 40;
+    let future = 1i64 << 40;
     for query in [
-        format!("resourceVersion={far}"),
-        format!("resourceVersion={far}&resourceVersionMatch=NotOlderThan"),
-        format!("resourceVersion={far}&resourceVersionMatch=Exact"),
+        format!("resourceVersion={future}"),
+        format!("resourceVersion={future}&resourceVersionMatch=NotOlderThan"),
+        format!("resourceVersion={future}&resourceVersionMatch=Exact"),
     ] {
-        let answer = rig.get(&format!("{CONFIG_MAPS}?{query}"));
-        rig.check(&query, &answer, "504 [Timeout]");
-        let causes = &answer.json()["details"]["causes"];
-        assert_eq!(causes[0]["reason"], "ResourceVersionTooLarge", "{query}: {}", answer.text());
-        assert!(answer.header("retry-after").is_some(), "{query}");
+        let response = fixture.get(&format!("{CONFIG_MAPS}?{query}"));
+        fixture.check(&query, &response, "504 [Timeout]");
+        let causes = &response.json()["details"]["causes"];
+        assert_eq!(causes[0]["reason"], "ResourceVersionTooLarge", "{query}: {}", response.text());
+        assert!(response.header("retry-after").is_some(), "{query}");
     }
-    let answer = rig.get(&format!("{one}?resourceVersion={far}"));
-    rig.check("a get far ahead", &answer, "504 [Timeout]");
-    // A write that names a version compares it: what is no number equals none.
-    for version in ["abc", "1", &far.to_string()] {
+    let response = fixture.get(&format!("{object_url}?resourceVersion={future}"));
+    fixture.check("a get at a future revision", &response, "504 [Timeout]");
+    // In a write, the resourceVersion is a precondition. A non-numeric value never matches.
+    for version in ["abc", "1", &future.to_string()] {
         let object = json!({"metadata": {"name": "kube-root-ca.crt", "resourceVersion": version}});
-        let answer = rig.put("PUT", &one, JSON, object.to_string());
-        assert!(matches!(answer.code, 400 | 409 | 422), "{version}: {}", answer.text());
-        rig.server.assert_alive(version);
+        let response = fixture.send_body("PUT", &object_url, JSON, object.to_string());
+        assert!(matches!(response.code, 400 | 409 | 422), "{version}: {}", response.text());
+        fixture.server.assert_alive(version);
     }
-    let made = json!({"metadata": {"name": "versioned", "resourceVersion": "5"}});
-    let answer = rig.post(CONFIG_MAPS, &made);
-    assert!(matches!(answer.code, 400 | 500), "{}", answer.text());
+    let versioned = json!({"metadata": {"name": "versioned", "resourceVersion": "5"}});
+    let response = fixture.post(CONFIG_MAPS, &versioned);
+    assert!(matches!(response.code, 400 | 500), "{}", response.text());
 }

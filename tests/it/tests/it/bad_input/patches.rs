@@ -1,43 +1,45 @@
-//! Patches that ask for too much.
+//! Tests malformed and excessively expensive patches.
 
 use serde_json::json;
 
 use super::*;
 
 #[test]
-fn row_09_patches() {
-    let rig = Rig::start();
+fn rejects_malformed_and_expensive_patches() {
+    let fixture = Fixture::start();
     let target = format!("{CONFIG_MAPS}/patched");
-    let made = rig.post(CONFIG_MAPS, &json!({"metadata": {"name": "patched"}, "data": {"a": "x"}}));
-    assert_eq!(made.code, 201, "{}", made.text());
+    let created =
+        fixture.post(CONFIG_MAPS, &json!({"metadata": {"name": "patched"}, "data": {"a": "x"}}));
+    assert_eq!(created.code, 201, "{}", created.text());
     let operations = |n: usize| {
         let one = json!({"op": "test", "path": "/data/a", "value": "x"});
         Value::Array(vec![one; n]).to_string()
     };
-    let cost = rig.checked_cost("10,001 operations", "413 [RequestEntityTooLarge]", || {
-        rig.put("PATCH", &target, JSON_PATCH, operations(10_001))
-    });
+    let cost =
+        fixture.check_and_measure("10,001 operations", "413 [RequestEntityTooLarge]", || {
+            fixture.send_body("PATCH", &target, JSON_PATCH, operations(10_001))
+        });
     cost.assert_below("10,001 operations", 100, PEAK_MIB);
-    let most = rig.put("PATCH", &target, JSON_PATCH, operations(10_000));
-    assert_eq!(most.code, 200, "{}", most.text());
+    let at_limit = fixture.send_body("PATCH", &target, JSON_PATCH, operations(10_000));
+    assert_eq!(at_limit.code, 200, "{}", at_limit.text());
 
-    // Every copy doubles what there is: 4 MiB after 22 of them, 2^1000 after all.
+    // Each copy doubles the data, so the whole patch would grow it by a factor of 2^1000.
     let copies: Vec<Value> = (0..1000)
         .map(|n| json!({"op": "copy", "from": "/data", "path": format!("/data/c{n}")}))
         .collect();
     let start = json!({"op": "add", "path": "/data/long", "value": "x".repeat(1024)});
     let patch = Value::Array([vec![start], copies].concat()).to_string();
-    let cost = rig.checked_cost("copies that double", "422 [Invalid]", || {
-        rig.put("PATCH", &target, JSON_PATCH, &patch)
+    let cost = fixture.check_and_measure("copies that double", "422 [Invalid]", || {
+        fixture.send_body("PATCH", &target, JSON_PATCH, &patch)
     });
     cost.assert_below("copies that double", 100, PEAK_MIB);
-    // One long value, copied often.
+    // Copy one large value many times.
     let long = json!({"op": "add", "path": "/data/long", "value": "x".repeat(1 << 20)});
     let copy =
         |n: usize| json!({"op": "copy", "from": "/data/long", "path": format!("/data/d{n}")});
     let patch = Value::Array([vec![long], (0..1000).map(copy).collect()].concat()).to_string();
-    let cost = rig.checked_cost("copies of 1 MiB", "422 [Invalid]", || {
-        rig.put("PATCH", &target, JSON_PATCH, &patch)
+    let cost = fixture.check_and_measure("copies of 1 MiB", "422 [Invalid]", || {
+        fixture.send_body("PATCH", &target, JSON_PATCH, &patch)
     });
     cost.assert_below("copies of 1 MiB", 100, PEAK_MIB);
 
@@ -50,13 +52,15 @@ fn row_09_patches() {
         (r#"[{"op":"add","path":"/data/a/b/c","value":1}]"#, "422 [Invalid]"),
         (r#"[{"op":"replace","path":"","value":[]}]"#, "422 [Invalid]"),
     ] {
-        rig.check(patch, &rig.put("PATCH", &target, JSON_PATCH, patch), want);
+        fixture.check(patch, &fixture.send_body("PATCH", &target, JSON_PATCH, patch), want);
     }
 
-    rig.widgets(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
-    let made = rig.post(WIDGETS, &widget("patched", &json!({"a": 1})));
-    assert_eq!(made.code, 201, "{}", made.text());
+    fixture
+        .create_widget_crd(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
+    let created = fixture.post(WIDGETS, &widget("patched", &json!({"a": 1})));
+    assert_eq!(created.code, 201, "{}", created.text());
     let media = "application/strategic-merge-patch+json";
-    let answer = rig.put("PATCH", &format!("{WIDGETS}/patched"), media, r#"{"spec":{"a":2}}"#);
-    rig.check("a strategic merge patch", &answer, "415 [UnsupportedMediaType]");
+    let response =
+        fixture.send_body("PATCH", &format!("{WIDGETS}/patched"), media, r#"{"spec":{"a":2}}"#);
+    fixture.check("a strategic merge patch", &response, "415 [UnsupportedMediaType]");
 }

@@ -1,4 +1,5 @@
-//! No route but health is open: every route that the program has, found by asking it.
+//! Tests that every route except the health checks requires authentication. The routes are
+//! enumerated through discovery and OpenAPI.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +7,11 @@ use serde_json::json;
 
 use super::*;
 
-/// Open to everyone, as in kcp.
+/// The routes that allow anonymous access, as in kcp.
 const OPEN: [&str; 3] = ["/healthz", "/livez", "/readyz"];
 
-/// What no document tells of: other programs' routes, and checks of health by name.
+/// Routes that discovery doesn't list, such as individual health checks and routes that other API
+/// servers have.
 const UNLISTED: &[&str] = &[
     "/livez/ping",
     "/readyz/ping",
@@ -49,13 +51,18 @@ const UNLISTED: &[&str] = &[
     "/api/v1/namespaces/default/pods/x/exec",
 ];
 
-/// Every path that discovery and OpenAPI tell a master of, in one cluster.
-fn routes(rig: &Rig, cluster: &str) -> BTreeSet<String> {
+/// Returns every path that discovery and OpenAPI list for `shard-admin` in a cluster.
+fn routes(fixture: &Fixture, cluster: &str) -> BTreeSet<String> {
     let get = |path: &str| {
-        let answer =
-            rig.server.send("GET", &format!("{cluster}{path}"), Some(&rig.master), &[], b"");
-        assert_eq!(answer.code, 200, "{cluster}{path}: {}", answer.text());
-        answer.json()
+        let response = fixture.server.send(
+            "GET",
+            &format!("{cluster}{path}"),
+            Some(&fixture.shard_admin_token),
+            &[],
+            b"",
+        );
+        assert_eq!(response.code, 200, "{cluster}{path}: {}", response.text());
+        response.json()
     };
     let texts = |value: &Value| -> Vec<String> {
         value
@@ -69,9 +76,10 @@ fn routes(rig: &Rig, cluster: &str) -> BTreeSet<String> {
     let mut versions = vec!["/api/v1".to_owned()];
     for group in get("/apis")["groups"].as_array().expect("groups") {
         found.insert(format!("/apis/{}", group["name"].as_str().expect("a name")));
-        let of_group = group["versions"].as_array().into_iter().flatten();
+        let group_versions = group["versions"].as_array().into_iter().flatten();
         versions.extend(
-            of_group.map(|v| format!("/apis/{}", v["groupVersion"].as_str().unwrap_or_default())),
+            group_versions
+                .map(|v| format!("/apis/{}", v["groupVersion"].as_str().unwrap_or_default())),
         );
     }
     for version in versions {
@@ -97,53 +105,55 @@ fn routes(rig: &Rig, cluster: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn bar_42_only_health_is_open() {
-    let rig = Rig::start();
-    rig.widgets(json!({"type": "object"}));
+fn only_health_checks_allow_anonymous_access() {
+    let fixture = Fixture::start();
+    fixture.create_widget_crd(json!({"type": "object"}));
     let mut targets = BTreeSet::new();
     for cluster in ["", "/clusters/root", "/clusters/system:admin", "/clusters/*"] {
-        let of =
+        let discovery_cluster =
             if cluster == "/clusters/*" || cluster.is_empty() { "/clusters/root" } else { cluster };
-        targets.extend(routes(&rig, of).into_iter().map(|path| format!("{cluster}{path}")));
+        targets.extend(
+            routes(&fixture, discovery_cluster).into_iter().map(|path| format!("{cluster}{path}")),
+        );
     }
     assert!(targets.len() > 500, "only {} routes were found", targets.len());
     targets.extend(UNLISTED.iter().map(|target| (*target).to_owned()));
-    let mut raw = rig.server.connect("http/1.1");
-    let mut ask = |method: &str, target: &str| {
+    let mut raw = fixture.server.connect("http/1.1");
+    let mut send = |method: &str, target: &str| {
         let head =
             format!("{method} {target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n");
         raw.write(head.as_bytes());
-        match raw.try_answer() {
-            Some(answer) => answer,
+        match raw.try_read_response() {
+            Some(response) => response,
             None => {
-                raw = rig.server.connect("http/1.1");
+                raw = fixture.server.connect("http/1.1");
                 raw.write(head.as_bytes());
-                raw.answer()
+                raw.read_response()
             }
         }
     };
-    let health = |target: &str| {
+    let is_health_check = |target: &str| {
         let path = target.split('?').next().unwrap_or_default();
         OPEN.iter().any(|open| path.ends_with(open))
     };
     let mut open = BTreeSet::new();
     for target in &targets {
         for method in ["GET", "POST", "PUT", "PATCH", "DELETE"] {
-            let answer = ask(method, target);
-            match answer.code {
+            let response = send(method, target);
+            match response.code {
                 200 if method == "GET" => drop(open.insert(target.clone())),
                 401 | 403 => {}
-                // A workspace has no metrics, whoever asks.
+                // Workspaces don't serve metrics to anyone.
                 501 if target.starts_with("/clusters/") && target.ends_with("/metrics") => {}
-                // Health is open, and takes nothing else.
-                405 if health(target) => {}
-                code => panic!("{method} {target}: {code} {}", answer.text()),
+                // Health checks allow anonymous access, but reject other methods.
+                405 if is_health_check(target) => {}
+                code => panic!("{method} {target}: {code} {}", response.text()),
             }
         }
     }
     let open: Vec<&str> = open.iter().map(String::as_str).collect();
-    assert!(open.iter().all(|target| health(target)), "{open:?}");
+    assert!(open.iter().all(|target| is_health_check(target)), "{open:?}");
     for path in OPEN {
-        assert_eq!(ask("GET", path).code, 200, "{path}");
+        assert_eq!(send("GET", path).code, 200, "{path}");
     }
 }

@@ -1,39 +1,39 @@
-//! Targets that two programs could read differently, and clusters that are none.
+//! Tests ambiguous request targets and invalid cluster names.
 //!
-//! Who may not know a workspace gets the same bytes whether it exists or not; who may see its
-//! parent gets the truth, which for a name that is none is 400.
+//! An unauthorized user gets an identical response whether or not a workspace exists. A user with
+//! access to the parent workspace gets the real error, which is 400 for an invalid name.
 
 use it::Server;
 use serde_json::json;
 
 use super::*;
 
-/// A user without any right, beside the admins.
+/// The token of a user without any permissions.
 const TENANT: &str = "tenant-token";
 
-fn with_tenant() -> (tempfile::TempDir, Rig) {
-    let dir = tempfile::tempdir().expect("make a folder");
+fn start_with_tenant() -> (tempfile::TempDir, Fixture) {
+    let dir = tempfile::tempdir().expect("create a directory");
     let tokens = dir.path().join("tokens.csv");
     std::fs::write(&tokens, format!("{TENANT},tenant,t1,\"tenants\"\n")).expect("write the tokens");
     let server = Server::start_with(&[&format!("--token-auth-file={}", tokens.display())]);
-    (dir, Rig::of(server))
+    (dir, Fixture::new(server))
 }
 
-/// An answer without what differs each time.
-fn bytes(answer: &Answer) -> (u16, String) {
-    (answer.code, answer.text())
+/// Returns the parts of a response that are the same on every request.
+fn code_and_body(response: &Response) -> (u16, String) {
+    (response.code, response.text())
 }
 
 #[test]
-fn row_18_encoded_letters_are_the_same_cluster() {
-    let (_dir, rig) = with_tenant();
-    rig.server.workspace("foo");
-    let below = "/api/v1/namespaces/default";
-    for user in [rig.admin.as_str(), rig.master.as_str(), TENANT] {
+fn percent_encoded_names_resolve_to_the_same_cluster() {
+    let (_dir, fixture) = start_with_tenant();
+    fixture.server.create_workspace("foo");
+    let suffix = "/api/v1/namespaces/default";
+    for user in [fixture.admin_token.as_str(), fixture.shard_admin_token.as_str(), TENANT] {
         let get = |cluster: &str| {
-            bytes(&rig.server.send(
+            code_and_body(&fixture.server.send(
                 "GET",
-                &format!("/clusters/{cluster}{below}"),
+                &format!("/clusters/{cluster}{suffix}"),
                 Some(user),
                 &[],
                 b"",
@@ -45,12 +45,12 @@ fn row_18_encoded_letters_are_the_same_cluster() {
             assert_eq!(get(same), plain, "{same}");
         }
     }
-    rig.server.assert_alive("encoded letters");
+    fixture.server.assert_alive("encoded letters");
 }
 
 #[test]
-fn row_19_targets_that_are_not_canonical() {
-    let (_dir, rig) = with_tenant();
+fn rejects_non_canonical_targets() {
+    let (_dir, fixture) = start_with_tenant();
     let map = "api/v1/namespaces/default/configmaps";
     let targets = [
         format!("/clusters/root%2Fapi/v1/{map}"),
@@ -94,46 +94,53 @@ fn row_19_targets_that_are_not_canonical() {
         "/services//apiexport".to_owned(),
     ];
     for target in &targets {
-        for user in [Some(rig.admin.as_str()), Some(rig.master.as_str()), Some(TENANT), None] {
-            let answer = rig.server.send("GET", target, user, &[], b"");
-            assert_eq!(answer.code, 400, "{target} {user:?}: {}", answer.text());
-            assert_eq!(answer.header("location"), None, "{target}");
+        for user in [
+            Some(fixture.admin_token.as_str()),
+            Some(fixture.shard_admin_token.as_str()),
+            Some(TENANT),
+            None,
+        ] {
+            let response = fixture.server.send("GET", target, user, &[], b"");
+            assert_eq!(response.code, 400, "{target} {user:?}: {}", response.text());
+            assert_eq!(response.header("location"), None, "{target}");
         }
-        rig.server.assert_alive(target);
+        fixture.server.assert_alive(target);
     }
-    // hyper refuses by itself what is no target at all; the parser's refusals carry a reason.
-    let reasons = targets.iter().filter(|t| rig.get(t).verdict() == "400 [BadRequest]").count();
+    // hyper rejects a few unparsable targets itself. The rest reach our parser, whose errors
+    // include a reason.
+    let reasons =
+        targets.iter().filter(|t| fixture.get(t).code_and_reason() == "400 [BadRequest]").count();
     assert!(reasons >= targets.len() - 4, "{reasons} of {}", targets.len());
 }
 
 #[test]
-fn row_20_clusters_that_are_none() {
-    let (_dir, rig) = with_tenant();
-    let below = "/api/v1/namespaces";
-    // The second is no workspace; of the others nothing answers below it.
+fn rejects_invalid_and_unknown_clusters() {
+    let (_dir, fixture) = start_with_tenant();
+    let suffix = "/api/v1/namespaces";
+    // In the second case the workspace doesn't exist. In the others it does, but has no such route.
     for (target, want) in [
         ("/clusters/root/clusters/root/api", "404"),
         ("/clusters/a/clusters/b/api", "404 [NotFound]"),
         ("/clusters/root/clusters/root:x/api/v1/secrets", "404"),
     ] {
-        rig.check(target, &rig.get(target), want);
-        let master = rig.server.send("GET", target, Some(&rig.master), &[], b"");
-        rig.check(target, &master, want);
+        fixture.check(target, &fixture.get(target), want);
+        let master = fixture.server.send("GET", target, Some(&fixture.shard_admin_token), &[], b"");
+        fixture.check(target, &master, want);
     }
-    let hidden = rig.server.workspace("hidden");
+    let hidden = fixture.server.create_workspace("hidden");
     let path = format!("/clusters/{hidden}/apis/tenancy.kcp.io/v1alpha1/workspaces");
     let child = json!({
         "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "Workspace", "metadata": {"name": "real"},
         "spec": {"type": {"name": "universal", "path": "root"}},
     });
-    assert_eq!(rig.post(&path, &child).code, 201);
-    rig.server.until("the child is Ready", || {
-        let child = rig.get(&format!("{path}/real")).json();
+    assert_eq!(fixture.post(&path, &child).code, 201);
+    fixture.server.wait_until("the child is Ready", || {
+        let child = fixture.get(&format!("{path}/real")).json();
         (child["status"]["phase"] == "Ready").then_some(())
     });
-    // Below a workspace that the tenant may not enter.
-    for below in [
-        below,
+    // The tenant has no access to `root:hidden`, so all paths under it must look the same.
+    for suffix in [
+        suffix,
         "/api",
         "/apis",
         "/openapi/v3",
@@ -142,11 +149,17 @@ fn row_20_clusters_that_are_none() {
         "/api/v1/namespaces/x/secrets/y",
     ] {
         let get = |cluster: &str, user: Option<&str>| {
-            bytes(&rig.server.send("GET", &format!("/clusters/{cluster}{below}"), user, &[], b""))
+            code_and_body(&fixture.server.send(
+                "GET",
+                &format!("/clusters/{cluster}{suffix}"),
+                user,
+                &[],
+                b"",
+            ))
         };
         for user in [Some(TENANT), None] {
             let real = get("root:hidden:real", user);
-            assert!(matches!(real.0, 401 | 403), "{below}: {real:?}");
+            assert!(matches!(real.0, 401 | 403), "{suffix}: {real:?}");
             for other in [
                 "root:hidden:none",
                 "root:hidden:",
@@ -157,11 +170,11 @@ fn row_20_clusters_that_are_none() {
                 "root:hidden:none:deeper",
                 "2uqs24hp209i7ju0",
             ] {
-                assert_eq!(get(other, user), real, "{other}{below} as {user:?}");
+                assert_eq!(get(other, user), real, "{other}{suffix} as {user:?}");
             }
         }
     }
-    // Who may see the parent is told.
+    // A user with access to the parent gets the real error.
     for (cluster, want) in [
         ("root:hidden:none", "404 [NotFound]"),
         ("root:hidden:NONE", "400 [BadRequest]"),
@@ -172,21 +185,22 @@ fn row_20_clusters_that_are_none() {
         ("-", "400 [BadRequest]"),
         ("a..b", "400 [BadRequest]"),
         ("root::x", "400 [BadRequest]"),
-        // A name alone is no child of any workspace: nobody but masters may know it.
+        // A bare cluster name has no parent, so only `system:masters` may learn whether it exists.
         ("unknown", "403 [Forbidden]"),
     ] {
-        rig.check(cluster, &rig.get(&format!("/clusters/{cluster}{below}")), want);
+        fixture.check(cluster, &fixture.get(&format!("/clusters/{cluster}{suffix}")), want);
     }
-    let long = format!("/clusters/{}{below}", "a:".repeat(30_000) + "a");
-    let cost = rig.checked_cost("a path of 30,000 segments", "400 [BadRequest]", || rig.get(&long));
+    let long = format!("/clusters/{}{suffix}", "a:".repeat(30_000) + "a");
+    let cost = fixture
+        .check_and_measure("a path of 30,000 segments", "400 [BadRequest]", || fixture.get(&long));
     cost.assert_below("a path of 30,000 segments", 30, PEAK_MIB);
 }
 
 #[test]
-fn row_21_every_cluster_at_once() {
-    let (_dir, rig) = with_tenant();
+fn wildcard_cluster_is_privileged_and_read_only() {
+    let (_dir, fixture) = start_with_tenant();
     let all = "/clusters/*/api/v1/secrets";
-    for user in [Some(TENANT), Some(rig.admin.as_str()), None] {
+    for user in [Some(TENANT), Some(fixture.admin_token.as_str()), None] {
         for target in [
             all,
             "/clusters/*/api/v1/namespaces/default/secrets",
@@ -194,15 +208,21 @@ fn row_21_every_cluster_at_once() {
             "/clusters/*/api",
             "/clusters/*/openapi/v3",
         ] {
-            let answer = rig.server.send("GET", target, user, &[], b"");
-            assert!(matches!(answer.code, 401 | 403), "{target} {user:?}: {}", answer.text());
+            let response = fixture.server.send("GET", target, user, &[], b"");
+            assert!(matches!(response.code, 401 | 403), "{target} {user:?}: {}", response.text());
         }
     }
-    let tenant = rig.server.send("GET", all, Some(TENANT), &[], b"");
-    rig.check("a tenant", &tenant, "403 [Forbidden]");
+    let tenant = fixture.server.send("GET", all, Some(TENANT), &[], b"");
+    fixture.check("a tenant", &tenant, "403 [Forbidden]");
     let master = |method: &str, target: &str, body: &str| {
         let headers = [("Content-Type", if method == "PATCH" { MERGE } else { JSON })];
-        rig.server.send(method, target, Some(&rig.master), &headers, body.as_bytes())
+        fixture.server.send(
+            method,
+            target,
+            Some(&fixture.shard_admin_token),
+            &headers,
+            body.as_bytes(),
+        )
     };
     assert_eq!(master("GET", all, "").code, 200);
     let named = "/clusters/*/api/v1/namespaces/default/secrets";
@@ -217,8 +237,8 @@ fn row_21_every_cluster_at_once() {
         ("PATCH", "/clusters/*/api/v1/namespaces/default/secrets/a"),
         ("DELETE", "/clusters/*/api/v1/namespaces/default/secrets/a"),
     ] {
-        let answer = master(method, target, body);
-        rig.check(&format!("{method} {target}"), &answer, "405 [MethodNotAllowed]");
-        assert!(answer.text().contains("in the `*` logical cluster"), "{}", answer.text());
+        let response = master(method, target, body);
+        fixture.check(&format!("{method} {target}"), &response, "405 [MethodNotAllowed]");
+        assert!(response.text().contains("in the `*` logical cluster"), "{}", response.text());
     }
 }

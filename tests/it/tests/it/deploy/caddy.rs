@@ -1,4 +1,5 @@
-//! Caddy as the examples have it, with real traffic: before a front, and in its place.
+//! Sends traffic through the example Caddy configurations. One proxies to the front, and the other
+//! replaces it.
 
 use std::io::{BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -10,12 +11,11 @@ use it::Server;
 use serde_json::{Value, json};
 
 use super::super::front::Front;
-use super::{file, not_run};
+use super::{deploy_file, report_skipped};
 
-/// What both slots have.
-const SLOT: [&str; 2] = ["--enable-leader-election", "--shutdown-delay-duration=3s"];
-/// What slots share beside the store (docs/guide/deploy.md).
-const MATERIAL: [&str; 6] = [
+const SLOT_FLAGS: [&str; 2] = ["--enable-leader-election", "--shutdown-delay-duration=3s"];
+/// The files that slots share in addition to the store; see docs/guide/deploy.md.
+const SHARED_FILES: [&str; 6] = [
     "apiserver.crt",
     "apiserver.key",
     "sa.key",
@@ -24,16 +24,16 @@ const MATERIAL: [&str; 6] = [
     "admin.kubeconfig",
 ];
 const CONFIG_MAPS: &str = "/clusters/root/api/v1/namespaces/default/configmaps";
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The tool, built or unpacked by `make tools`, or the host's.
-fn caddy() -> Option<PathBuf> {
-    let found = [it::tool("caddy"), PathBuf::from("caddy")].into_iter().find(|program| {
-        let version = Command::new(program).arg("version").output();
+/// Finds the Caddy binary from `make tools`, falling back to `PATH`.
+fn find_caddy() -> Option<PathBuf> {
+    let found = [it::tool("caddy"), PathBuf::from("caddy")].into_iter().find(|binary| {
+        let version = Command::new(binary).arg("version").output();
         !version.is_err_and(|error| error.kind() == ErrorKind::NotFound)
     });
     if found.is_none() {
-        not_run("caddy");
+        report_skipped("caddy");
     }
     found
 }
@@ -48,17 +48,17 @@ struct Slots {
 
 impl Slots {
     fn start() -> Self {
-        let dir = tempfile::tempdir().expect("make a folder");
-        std::fs::create_dir(dir.path().join("shared")).expect("make a folder");
+        let dir = tempfile::tempdir().expect("create a directory");
+        std::fs::create_dir(dir.path().join("shared")).expect("create a directory");
         let store = dir.path().join("shared/state.db");
         let store = format!("--etcd-servers=sqlite://{}", store.display());
         let start = |name: &str| {
-            let flags = [&*store, SLOT[0], SLOT[1]];
+            let flags = [&*store, SLOT_FLAGS[0], SLOT_FLAGS[1]];
             Server::start_in(&dir.path().join(name), &flags).expect("start a slot")
         };
         let a = start("a");
-        std::fs::create_dir(dir.path().join("b")).expect("make a folder");
-        for name in MATERIAL {
+        std::fs::create_dir(dir.path().join("b")).expect("create a directory");
+        for name in SHARED_FILES {
             let to = dir.path().join("b").join(name);
             std::fs::copy(a.root.join(name), to).expect("copy a key");
         }
@@ -66,15 +66,15 @@ impl Slots {
         Self { dir, store, a, b }
     }
 
-    /// Slot A once more, at the port it had.
+    /// Restarts slot A on the same port.
     fn restart_a(&mut self) {
         let port = self.a.port();
-        let flags = [&*self.store, SLOT[0], SLOT[1]];
+        let flags = [&*self.store, SLOT_FLAGS[0], SLOT_FLAGS[1]];
         self.a = Server::start_on(&self.a.root.clone(), port, &flags).expect("start a slot");
     }
 }
 
-/// Caddy with an example's configuration, at a port of its own; ends with the value.
+/// A Caddy process that runs an example configuration on a free port. It is killed on drop.
 struct Caddy {
     child: Child,
     url: String,
@@ -82,23 +82,23 @@ struct Caddy {
 }
 
 impl Caddy {
-    fn start(program: &Path, example: &str, slots: &Slots, variables: &[(&str, String)]) -> Self {
-        let folder = slots.dir.path().join("caddy");
-        std::fs::create_dir_all(&folder).expect("make a folder");
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
-        let made = made.expect("make a certificate");
-        let (cert, key) = (folder.join("cert.pem"), folder.join("key.pem"));
-        std::fs::write(&cert, made.cert.pem()).expect("write the certificate");
-        std::fs::write(&key, made.signing_key.serialize_pem()).expect("write the key");
+    fn start(binary: &Path, example: &str, slots: &Slots, variables: &[(&str, String)]) -> Self {
+        let dir = slots.dir.path().join("caddy");
+        std::fs::create_dir_all(&dir).expect("create a directory");
+        let created = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]);
+        let created = created.expect("generate a certificate");
+        let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
+        std::fs::write(&cert, created.cert.pem()).expect("write the certificate");
+        std::fs::write(&key, created.signing_key.serialize_pem()).expect("write the key");
         let port = test_servers::free_port();
         let url = format!("https://127.0.0.1:{port}");
-        let log = std::fs::File::create(folder.join("log")).expect("make a log");
-        let child = Command::new(program)
+        let log = std::fs::File::create(dir.join("log")).expect("create the log file");
+        let child = Command::new(binary)
             .args(["run", "--adapter=caddyfile", "--config"])
-            .arg(file(&format!("caddy/{example}")))
+            .arg(deploy_file(&format!("caddy/{example}")))
             .envs([("PUBLIC_NAME", &*url), ("BIND", "127.0.0.1"), ("CERTIFICATE", "files")])
             .envs([("CERT", &cert), ("KEY", &key), ("CA", &slots.a.root.join("apiserver.crt"))])
-            .envs([("HOME", &folder), ("STORAGE", &folder.join("storage"))])
+            .envs([("HOME", &dir), ("STORAGE", &dir.join("storage"))])
             .envs(variables.iter().map(|(name, value)| (name, value)))
             .env_remove("XDG_CONFIG_HOME")
             .env_remove("XDG_DATA_HOME")
@@ -107,13 +107,13 @@ impl Caddy {
             .stderr(log)
             .spawn()
             .expect("run caddy");
-        let began = Instant::now();
+        let started = Instant::now();
         while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
-            let log = || std::fs::read_to_string(folder.join("log")).unwrap_or_default();
-            assert!(began.elapsed() < it::PATIENCE, "caddy does not listen: {}", log());
-            std::thread::sleep(POLL);
+            let log = || std::fs::read_to_string(dir.join("log")).unwrap_or_default();
+            assert!(started.elapsed() < it::TIMEOUT, "caddy is not listening: {}", log());
+            std::thread::sleep(POLL_INTERVAL);
         }
-        let kubeconfig = folder.join("kubeconfig");
+        let kubeconfig = dir.join("kubeconfig");
         let config = json!({
             "apiVersion": "v1", "kind": "Config", "current-context": "public",
             "clusters": [{"name": "public", "cluster":
@@ -125,7 +125,7 @@ impl Caddy {
         Self { child, url, kubeconfig }
     }
 
-    /// `kubectl get configmaps -w`, whose lines come as the events do.
+    /// Starts a kubectl watch on ConfigMaps, which prints one line per event.
     fn watch(&self) -> Watch {
         let mut child = Command::new(it::tool("kubectl"))
             .args(["get", "configmaps", "--watch-only", "-o", "name"])
@@ -140,19 +140,19 @@ impl Caddy {
         Watch { child, lines }
     }
 
-    /// What a poller of one object saw that was not the object.
+    /// Polls an object until `done` is set. Returns the number of requests and the failures.
     fn poll(&self, token: &str, done: &AtomicBool) -> (usize, Vec<String>) {
         let (mut n, mut failed) = (0, Vec::new());
         let agent = it::agent();
         while !done.load(Ordering::Relaxed) {
             let request = agent.get(format!("{}{CONFIG_MAPS}/first", self.url));
             match request.header("Authorization", format!("Bearer {token}")).call() {
-                Ok(answer) if answer.status() == 200 => {}
-                Ok(answer) => failed.push(answer.status().to_string()),
+                Ok(response) if response.status() == 200 => {}
+                Ok(response) => failed.push(response.status().to_string()),
                 Err(error) => failed.push(error.to_string()),
             }
             n += 1;
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         (n, failed)
     }
@@ -186,18 +186,20 @@ impl Drop for Watch {
 }
 
 fn create(server: &Server, name: &str) {
-    let made = server.admin("POST", CONFIG_MAPS, &json!({"metadata": {"name": name}}));
-    assert_eq!(made.code, 201, "{}", made.text());
+    let created = server.admin("POST", CONFIG_MAPS, &json!({"metadata": {"name": name}}));
+    assert_eq!(created.code, 201, "{}", created.text());
 }
 
-/// A get and a watch by kubectl, then `change` under a poller.
+/// Checks that kubectl can get and watch through Caddy, and that no request fails while `change`
+/// runs.
 fn check(caddy: &Caddy, slots: &mut Slots, change: impl FnOnce(&mut Slots)) {
     create(&slots.a, "first");
     let get = ["get", "configmap", "first", "-o", "name"];
-    let (told, code) = slots.a.kubectl_with(&caddy.kubeconfig, &get);
-    assert_eq!((&*told, code), ("configmap/first\n", 0));
+    let (output, code) = slots.a.kubectl_with(&caddy.kubeconfig, &get);
+    assert_eq!((&*output, code), ("configmap/first\n", 0));
     let mut watch = caddy.watch();
-    // A watch from now on: what comes before it is open is not in it.
+    // The watch misses objects created before it is established, so keep creating them until it
+    // reports one.
     let done = AtomicBool::new(false);
     let seen = std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -206,7 +208,7 @@ fn check(caddy: &Caddy, slots: &mut Slots, change: impl FnOnce(&mut Slots)) {
                     break;
                 }
                 create(&slots.b, &format!("event-{n}"));
-                std::thread::sleep(POLL * 5);
+                std::thread::sleep(POLL_INTERVAL * 5);
             }
         });
         let seen = watch.next();
@@ -218,27 +220,27 @@ fn check(caddy: &Caddy, slots: &mut Slots, change: impl FnOnce(&mut Slots)) {
     let (n, failed) = std::thread::scope(|scope| {
         let poll = scope.spawn(|| caddy.poll(&token, &done));
         change(slots);
-        std::thread::sleep(POLL * 10);
+        std::thread::sleep(POLL_INTERVAL * 10);
         done.store(true, Ordering::Relaxed);
-        poll.join().expect("no panic")
+        poll.join().expect("join the thread")
     });
-    assert!(n > 20, "{n} polls are too few to tell");
-    assert_eq!(failed, [""; 0], "of {n} polls");
-    let (told, code) = slots.b.kubectl_with(&caddy.kubeconfig, &get);
-    assert_eq!((&*told, code), ("configmap/first\n", 0));
+    assert!(n > 20, "too few polls for a meaningful result: {n}");
+    assert_eq!(failed, [""; 0], "out of {n} polls");
+    let (output, code) = slots.b.kubectl_with(&caddy.kubeconfig, &get);
+    assert_eq!((&*output, code), ("configmap/first\n", 0));
 }
 
 #[test]
-fn caddy_before_a_front_is_not_touched_by_a_flip() {
-    let Some(program) = caddy() else { return };
+fn caddy_is_unaffected_when_the_front_flips() {
+    let Some(binary) = find_caddy() else { return };
     let mut slots = Slots::start();
     let front = Front::start(&slots.dir.path().join("front"));
-    front.set("a", &slots.a);
-    front.set("b", &slots.b);
+    front.set_slot("a", &slots.a);
+    front.set_slot("b", &slots.b);
     front.flip("a");
-    let status: Value = front.ask(json!({"op": "status"}));
+    let status: Value = front.request(json!({"op": "status"}));
     let listen = status["status"]["listen"].as_str().expect("an address").to_owned();
-    let caddy = Caddy::start(&program, "front.Caddyfile", &slots, &[("FRONT", listen)]);
+    let caddy = Caddy::start(&binary, "front.Caddyfile", &slots, &[("FRONT", listen)]);
     check(&caddy, &mut slots, |slots| {
         front.flip("b");
         assert_eq!(slots.a.stop().0, Some(0));
@@ -246,12 +248,12 @@ fn caddy_before_a_front_is_not_touched_by_a_flip() {
 }
 
 #[test]
-fn caddy_before_two_slots_goes_to_the_one_that_is_ready() {
-    let Some(program) = caddy() else { return };
+fn caddy_routes_to_the_ready_slot() {
+    let Some(binary) = find_caddy() else { return };
     let mut slots = Slots::start();
     let address = |server: &Server| format!("127.0.0.1:{}", server.port());
     let upstreams = [("SLOT_A", address(&slots.a)), ("SLOT_B", address(&slots.b))];
-    let caddy = Caddy::start(&program, "slots.Caddyfile", &slots, &upstreams);
+    let caddy = Caddy::start(&binary, "slots.Caddyfile", &slots, &upstreams);
     check(&caddy, &mut slots, |slots| {
         assert_eq!(slots.a.stop().0, Some(0));
         slots.restart_a();
@@ -260,22 +262,22 @@ fn caddy_before_two_slots_goes_to_the_one_that_is_ready() {
     });
 }
 
-/// Both examples with a name that Caddy would ask its own authority for, if it might.
+/// By default, Caddy would use its internal CA for names such as `localhost`.
 #[test]
-fn no_authority_of_caddys_own_is_used() {
-    let Some(program) = caddy() else { return };
+fn examples_never_use_the_internal_ca() {
+    let Some(binary) = find_caddy() else { return };
     for example in ["front.Caddyfile", "slots.Caddyfile"] {
         for name in ["kcp.example.com", "localhost", "127.0.0.1"] {
-            let adapted = Command::new(&program)
+            let adapted = Command::new(&binary)
                 .args(["adapt", "--adapter=caddyfile", "--config"])
-                .arg(file(&format!("caddy/{example}")))
+                .arg(deploy_file(&format!("caddy/{example}")))
                 .env("PUBLIC_NAME", name)
                 .output()
                 .expect("run caddy");
-            let told = String::from_utf8_lossy(&adapted.stderr).into_owned();
-            assert!(adapted.status.success(), "{told}");
-            // A file that its own formatter would change is told of.
-            assert!(!told.contains("not formatted"), "{told}");
+            let output = String::from_utf8_lossy(&adapted.stderr).into_owned();
+            assert!(adapted.status.success(), "{output}");
+            // Caddy warns about files that `caddy fmt` would change.
+            assert!(!output.contains("not formatted"), "{output}");
             let config: Value = serde_json::from_slice(&adapted.stdout).expect("JSON");
             let issuers: Vec<&Value> = config["apps"]["tls"]["automation"]["policies"]
                 .as_array()

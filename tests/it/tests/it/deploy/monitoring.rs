@@ -1,4 +1,4 @@
-//! The alert rules and the dashboard.
+//! Tests the alert rules and the dashboard.
 
 use std::process::Command;
 
@@ -6,11 +6,11 @@ use it::{Files, Server};
 use regex::Regex;
 use serde_json::Value;
 
-use super::{file, not_run};
+use super::{deploy_file, report_skipped};
 use crate::it::audit::policy_flag;
 
 fn read(name: &str) -> String {
-    std::fs::read_to_string(file("monitoring").join(name)).expect("read the file")
+    std::fs::read_to_string(deploy_file("monitoring").join(name)).expect("read the file")
 }
 
 #[test]
@@ -22,9 +22,10 @@ fn every_alert_fires() {
         assert!(tests.contains(&format!("- alertname: {alert}\n")), "{alert} has no test");
     }
     let mut promtool = Command::new(it::tool("promtool"));
-    match promtool.args(["test", "rules"]).arg(file("monitoring/alerts.test.yaml")).output() {
+    match promtool.args(["test", "rules"]).arg(deploy_file("monitoring/alerts.test.yaml")).output()
+    {
         Ok(output) => assert!(output.status.success(), "{output:?}"),
-        Err(_) => not_run("promtool"),
+        Err(_) => report_skipped("promtool"),
     }
 }
 
@@ -34,11 +35,11 @@ fn the_server_has_every_metric_that_is_queried() {
     let server =
         Server::start_with(&[&policy_flag(&files, "{level: Metadata}"), "--audit-log-path=-"]);
     server.admin("GET", "/clusters/root/api/v1/namespaces?watch=1&timeoutSeconds=1", &Value::Null);
-    let metrics = server.master("GET", "/metrics", &Value::Null).text();
+    let metrics = server.shard_admin("GET", "/metrics", &Value::Null).text();
     serde_json::from_str::<Value>(&read("dashboard.json")).expect("the dashboard is JSON");
     let queries = read("alerts.yaml") + &read("dashboard.json");
     for name in Regex::new(r"(\w+_\w+)\{job=").unwrap().captures_iter(&queries) {
-        let is_it = |line: &str| line.split(['{', ' ']).next() == Some(&name[1]);
-        assert!(metrics.lines().any(is_it), "there is no {}", &name[1]);
+        let matches_name = |line: &str| line.split(['{', ' ']).next() == Some(&name[1]);
+        assert!(metrics.lines().any(matches_name), "the server does not export {}", &name[1]);
     }
 }

@@ -1,52 +1,65 @@
-//! Discovery of every cluster, plain and aggregated, as lines: one a group, list and resource.
+//! Compares each cluster's plain and aggregated discovery, formatted as one line per group, list
+//! and resource.
 //!
-//! The order of groups and resources of definitions is random in Go; only that of compiled-in ones
-//! is not, and a unit test of fp-http has it.
+//! Order is ignored, because Go kcp lists CRD groups and resources in random order. A unit test in
+//! fp-http covers the order of the built-in ones.
 
 use it::Server;
 use serde_json::Value;
 
-use super::normal::Words;
-use super::{CLUSTERS, facts, get, lines_differ};
+use super::normalize::Normalizer;
+use super::{CLUSTERS, diff_lines, get, read_golden_file};
 
 const AGGREGATED: &str = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
 
-pub fn differences(server: &Server, words: &Words) -> Vec<String> {
-    let facts = facts("discovery.txt");
-    let facts: Vec<(&str, &str)> = facts.lines().filter_map(|line| line.split_once(' ')).collect();
-    let of = |(digit, cluster): (usize, &&'static str)| {
+pub fn differences(server: &Server, normalizer: &Normalizer) -> Vec<String> {
+    let golden = read_golden_file("discovery.txt");
+    let golden: Vec<(&str, &str)> =
+        golden.lines().filter_map(|line| line.split_once(' ')).collect();
+    let diff_cluster = |(digit, cluster): (usize, &&'static str)| {
         let digit = digit.to_string();
-        let theirs = facts.iter().filter(|(clusters, _)| clusters.contains(&digit));
-        let theirs: Vec<String> = theirs.map(|(_, line)| (*line).to_owned()).collect();
-        let known = theirs.iter().filter_map(|line| told_aggregated(line)).collect();
-        let at = words.cluster(cluster);
-        let ours = plain(server, &at).iter().map(|line| words.text(line)).collect();
-        let mut out = lines_differ(&format!("discovery {cluster}"), ours, theirs);
-        out.extend(lines_differ(&format!("aggregated {cluster}"), aggregated(server, &at), known));
+        let expected = golden.iter().filter(|(clusters, _)| clusters.contains(&digit));
+        let expected: Vec<String> = expected.map(|(_, line)| (*line).to_owned()).collect();
+        let expected_aggregated =
+            expected.iter().filter_map(|line| to_aggregated_line(line)).collect();
+        let cluster_name = normalizer.cluster(cluster);
+        let actual = plain_discovery(server, &cluster_name)
+            .iter()
+            .map(|line| normalizer.text(line))
+            .collect();
+        let mut out = diff_lines(&format!("discovery {cluster}"), actual, expected);
+        out.extend(diff_lines(
+            &format!("aggregated {cluster}"),
+            aggregated_discovery(server, &cluster_name),
+            expected_aggregated,
+        ));
         out
     };
-    CLUSTERS.iter().enumerate().flat_map(of).collect()
+    CLUSTERS.iter().enumerate().flat_map(diff_cluster).collect()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {
     value[key].as_str().filter(|text| !text.is_empty()).unwrap_or("-")
 }
 
-/// The texts of a list; of a list of objects, those below `key`.
-fn words_of(list: &Value, key: &str) -> String {
+/// Joins a list of strings with commas. For a list of objects, joins their `key` fields.
+fn join_list(list: &Value, key: &str) -> String {
     let items = list.as_array().into_iter().flatten();
     let texts: Vec<&str> = items.filter_map(|i| i.as_str().or_else(|| i[key].as_str())).collect();
     if texts.is_empty() { "-".into() } else { texts.join(",") }
 }
 
-fn plain(server: &Server, cluster: &str) -> Vec<String> {
+fn plain_discovery(server: &Server, cluster: &str) -> Vec<String> {
     let mut out = Vec::new();
     let mut versions = vec!["v1".to_owned()];
     let groups = get(server, cluster, "/apis");
     for group in groups["groups"].as_array().expect("groups") {
         let line = group_line(group);
-        let alone = get(server, cluster, &format!("/apis/{}", text(group, "name")));
-        assert_eq!((group_line(&alone), text(&alone, "kind")), (line.clone(), "APIGroup"));
+        let group_document = get(server, cluster, &format!("/apis/{}", text(group, "name")));
+        assert_eq!(
+            (group_line(&group_document), text(&group_document, "kind")),
+            (line.clone(), "APIGroup")
+        );
         out.push(line);
         let listed = group["versions"].as_array().expect("versions").iter();
         versions.extend(listed.map(|v| text(v, "groupVersion").to_owned()));
@@ -71,28 +84,35 @@ fn group_line(group: &Value) -> String {
         "group {} {} {} {}",
         text(group, "name"),
         text(&group["preferredVersion"], "groupVersion"),
-        words_of(&group["versions"], "groupVersion"),
+        join_list(&group["versions"], "groupVersion"),
         if addresses.is_empty() { "-".into() } else { addresses.join(",") },
     )
 }
 
 fn plain_line(version: &str, resource: &Value) -> String {
     let hash = match (version, text(resource, "storageVersionHash")) {
-        // The hash of a definition has its random cluster in it.
+        // A CRD's hash depends on its random cluster name.
         ("stable.example.dev/v1", hash) if hash != "-" => "<hash>",
         (_, hash) => hash,
     };
     let scope = if resource["namespaced"] == true { "namespaced" } else { "cluster" };
-    let other = format!("{}/{}", text(resource, "group"), text(resource, "version"));
+    let kind_group_version = format!("{}/{}", text(resource, "group"), text(resource, "version"));
     let names = [text(resource, "name"), text(resource, "kind"), text(resource, "singularName")];
-    format!("{} hash={hash}", line(version, names, scope, &other, resource))
+    format!("{} hash={hash}", line(version, names, scope, &kind_group_version, resource))
 }
 
-/// What both forms tell of a resource; `from` has the members with the same name in both.
-fn line(version: &str, names: [&str; 3], scope: &str, other: &str, from: &Value) -> String {
-    let list = |key: &str| words_of(&from[key], "");
+/// Formats the resource fields that both discovery formats have. `from` provides the fields that
+/// have the same name in both.
+fn line(
+    version: &str,
+    names: [&str; 3],
+    scope: &str,
+    kind_group_version: &str,
+    from: &Value,
+) -> String {
+    let list = |key: &str| join_list(&from[key], "");
     format!(
-        "{version} {} {scope} {other} {} short={} categories={}",
+        "{version} {} {scope} {kind_group_version} {} short={} categories={}",
         names.join(" "),
         list("verbs"),
         list("shortNames"),
@@ -100,21 +120,22 @@ fn line(version: &str, names: [&str; 3], scope: &str, other: &str, from: &Value)
     )
 }
 
-/// A plain line as the aggregated form has it: without address and hash. It knows no lists.
-fn told_aggregated(line: &str) -> Option<String> {
-    let keep = |line: &str| line.rsplit_once(' ').map(|(head, _)| head.to_owned());
-    if line.starts_with("list ") { None } else { keep(line) }
+/// Converts a line of plain discovery to the aggregated format, which has no addresses, hashes or
+/// lists.
+fn to_aggregated_line(line: &str) -> Option<String> {
+    let drop_last_field = |line: &str| line.rsplit_once(' ').map(|(head, _)| head.to_owned());
+    if line.starts_with("list ") { None } else { drop_last_field(line) }
 }
 
-fn aggregated(server: &Server, cluster: &str) -> Vec<String> {
+fn aggregated_discovery(server: &Server, cluster: &str) -> Vec<String> {
     let token = server.token("shard-admin");
     let mut out = Vec::new();
     for root in ["/api", "/apis"] {
         let path = format!("/clusters/{cluster}{root}");
-        let answer = server.request("GET", &path, Some(&token), &[("Accept", AGGREGATED)], b"");
-        let answer = answer.expect("an answer");
-        assert_eq!(answer.header("content-type"), Some(AGGREGATED));
-        for group in answer.json()["items"].as_array().expect("items") {
+        let response = server.request("GET", &path, Some(&token), &[("Accept", AGGREGATED)], b"");
+        let response = response.expect("a response");
+        assert_eq!(response.header("content-type"), Some(AGGREGATED));
+        for group in response.json()["items"].as_array().expect("items") {
             aggregated_group(group, &mut out);
         }
     }
@@ -137,21 +158,33 @@ fn aggregated_group(group: &Value, out: &mut Vec<String>) {
         let gv = full(version);
         for resource in version["resources"].as_array().expect("resources") {
             let scope = text(resource, "scope").to_lowercase();
-            let at = text(resource, "resource");
-            let names = [at, text(&resource["responseKind"], "kind")];
+            let path = text(resource, "resource");
+            let names = [path, text(&resource["responseKind"], "kind")];
             let names = [names[0], names[1], text(resource, "singularResource")];
-            out.push(line(&gv, names, &scope, &other(&gv, &resource["responseKind"]), resource));
+            out.push(line(
+                &gv,
+                names,
+                &scope,
+                &kind_group_version(&gv, &resource["responseKind"]),
+                resource,
+            ));
             for sub in resource["subresources"].as_array().into_iter().flatten() {
-                let at = format!("{at}/{}", text(sub, "subresource"));
-                let names = [&at, text(&sub["responseKind"], "kind"), "-"];
-                out.push(line(&gv, names, &scope, &other(&gv, &sub["responseKind"]), sub));
+                let path = format!("{path}/{}", text(sub, "subresource"));
+                let names = [&path, text(&sub["responseKind"], "kind"), "-"];
+                out.push(line(
+                    &gv,
+                    names,
+                    &scope,
+                    &kind_group_version(&gv, &sub["responseKind"]),
+                    sub,
+                ));
             }
         }
     }
 }
 
-/// The group-version of a kind when it is not that of its resource.
-fn other(gv: &str, kind: &Value) -> String {
+/// Returns the kind's group and version if they differ from the resource's, and `-/-` otherwise.
+fn kind_group_version(gv: &str, kind: &Value) -> String {
     let (group, version) = (text(kind, "group"), text(kind, "version"));
     let own = if group == "-" { version.to_owned() } else { format!("{group}/{version}") };
     if own == gv { "-/-".into() } else { format!("{group}/{version}") }

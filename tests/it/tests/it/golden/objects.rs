@@ -1,19 +1,20 @@
-//! Every object of every cluster of the facts, and what the facts' workspaces were given.
+//! Compares all objects in the recorded clusters, and defines the objects that the test creates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use it::Server;
 use serde_json::{Value, json};
 
-use super::normal::{Words, differ};
-use super::{CLUSTERS, facts, get};
+use super::normalize::{Normalizer, diff_values};
+use super::{CLUSTERS, get, read_golden_file};
 
-/// The facts leave these out; their keys are compared, and one of each is among the values.
+/// Resources that `objects.txt` omits. Their keys are still compared, and `values.json` has one
+/// object of each.
 const NOT_LISTED: [&str; 2] = ["apiresourceschemas", "apiexportendpointslices"];
 const SCHEMA: &str = "v1.gadgets.example.dev";
 
-/// What acme exports. The facts' schema has a CEL rule besides.
-pub fn exported() -> Vec<(&'static str, &'static str, Value)> {
+/// Returns the schema and export to create in `root:acme`. The recorded schema also has a CEL rule.
+pub fn provider_objects() -> Vec<(&'static str, &'static str, Value)> {
     let spec = json!({
         "type": "object",
         "properties": {
@@ -59,8 +60,8 @@ fn claim() -> Value {
     json!({"group": "", "resource": "configmaps", "verbs": ["get", "list", "watch"]})
 }
 
-/// What team-a was given, custom objects apart.
-pub fn of_team() -> Vec<(&'static str, &'static str, Value)> {
+/// Returns the objects to create in `team-a`, except for custom resources.
+pub fn team_objects() -> Vec<(&'static str, &'static str, Value)> {
     let mut claim = claim();
     claim["state"] = "Accepted".into();
     claim["selector"] = json!({"matchAll": true});
@@ -104,50 +105,58 @@ pub const CUSTOM: [(&str, &str, &str, &str); 2] = [
     ("/apis/stable.example.dev/v1/namespaces/default/shirts", "Shirt", "s1", r#"{"size": "L"}"#),
 ];
 
-pub fn differences(server: &Server, words: &Words) -> Vec<String> {
-    let facts = facts("objects.txt");
-    let facts: Vec<(&str, Value)> = facts
+pub fn differences(server: &Server, normalizer: &Normalizer) -> Vec<String> {
+    let golden = read_golden_file("objects.txt");
+    let golden: Vec<(&str, Value)> = golden
         .lines()
         .map(|line| line.split_once(' ').expect("a cluster and an object"))
         .map(|(cluster, object)| (cluster, serde_json::from_str(object).expect("JSON")))
         .collect();
     let mut out = Vec::new();
     for cluster in CLUSTERS {
-        let theirs = facts.iter().filter(|(at, _)| *at == cluster);
-        let theirs = by_name(theirs.map(|(_, object)| words.object(object)));
-        let ours = by_name(list(server, &words.cluster(cluster)).iter().map(|o| words.object(o)));
-        compare(cluster, &ours, &theirs, &mut out);
+        let expected = golden.iter().filter(|(name, _)| *name == cluster);
+        let expected = by_name(expected.map(|(_, object)| normalizer.object(object)));
+        let actual = by_name(
+            list(server, &normalizer.cluster(cluster)).iter().map(|o| normalizer.object(o)),
+        );
+        compare(cluster, &actual, &expected, &mut out);
     }
     for (title, path) in [
         ("schema", format!("/apis/apis.kcp.io/v1alpha1/apiresourceschemas/{SCHEMA}")),
         ("slice", "/apis/apis.kcp.io/v1alpha1/apiexportendpointslices/gadgets".to_owned()),
     ] {
         let resource = path.split('/').nth(4).expect("a resource");
-        let theirs = words.object(&stored(resource));
-        let ours = words.object(&get(server, &words.cluster("root:acme"), &path));
-        differ(&format!("objects root:acme {title} "), Some(&ours), Some(&theirs), &mut out);
+        let expected = normalizer.object(&recorded_value(resource));
+        let actual = normalizer.object(&get(server, &normalizer.cluster("root:acme"), &path));
+        diff_values(
+            &format!("objects root:acme {title} "),
+            Some(&actual),
+            Some(&expected),
+            &mut out,
+        );
     }
     out
 }
 
 fn compare(
     cluster: &str,
-    ours: &BTreeMap<String, Value>,
-    theirs: &BTreeMap<String, Value>,
+    actual: &BTreeMap<String, Value>,
+    expected: &BTreeMap<String, Value>,
     out: &mut Vec<String>,
 ) {
-    let names: BTreeSet<&String> = ours.keys().chain(theirs.keys()).collect();
+    let names: BTreeSet<&String> = actual.keys().chain(expected.keys()).collect();
     for name in names {
         let title = format!("objects {cluster} {name} ");
-        match (ours.get(name), theirs.get(name)) {
-            (Some(a), Some(b)) => differ(&title, Some(a), Some(b), out),
-            (Some(_), None) => out.push(format!("{title}: Go kcp has none")),
+        match (actual.get(name), expected.get(name)) {
+            (Some(a), Some(b)) => diff_values(&title, Some(a), Some(b), out),
+            (Some(_), None) => out.push(format!("{title}: not in Go kcp")),
             _ => out.push(format!("{title}: missing")),
         }
     }
 }
 
-/// `<kind> <namespace>/<name>`; a bound definition's name is random, its spec's is not.
+/// Indexes objects by `<kind> <namespace>/<name>`. Bound CRDs have random names, so their plural
+/// and group are used instead.
 fn by_name(objects: impl Iterator<Item = Value>) -> BTreeMap<String, Value> {
     let name = |object: &Value| {
         let meta = &object["metadata"];
@@ -168,7 +177,7 @@ fn by_name(objects: impl Iterator<Item = Value>) -> BTreeMap<String, Value> {
     out
 }
 
-/// Every object of a cluster, in the preferred version of its group.
+/// Lists all objects in a cluster, each in its group's preferred version.
 fn list(server: &Server, cluster: &str) -> Vec<Value> {
     let groups = get(server, cluster, "/apis");
     let mut versions = vec!["/api/v1".to_owned()];
@@ -201,17 +210,17 @@ fn list(server: &Server, cluster: &str) -> Vec<Value> {
     out
 }
 
-/// The stored object of acme's export, from the facts' values.
-fn stored(resource: &str) -> Value {
-    let values: Value = serde_json::from_str(&facts("values.json")).expect("JSON");
+/// Returns the recorded stored value of the schema or endpoint slice of acme's export.
+fn recorded_value(resource: &str) -> Value {
+    let values: Value = serde_json::from_str(&read_golden_file("values.json")).expect("JSON");
     let values = values.as_array().expect("a list");
     let part = format!("/apis.kcp.io/{resource}/");
     let found = values.iter().find(|v| v["key"].as_str().is_some_and(|key| key.contains(&part)));
-    let text = found.expect("the facts have it")["json"].as_str().expect("a text");
+    let text = found.expect("the value was recorded")["json"].as_str().expect("a string");
     let text = text.replace("338rzxtns0c9c77z", "<root:acme>");
     let text = text.replace("127.0.0.1:6444", "<address>");
     let mut object: Value = serde_json::from_str(&text).expect("JSON");
-    // Some are stored without; all are served with it.
+    // The annotation is always served, but not always stored.
     object["metadata"]["annotations"]["kcp.io/cluster"] = "<root:acme>".into();
     object
 }

@@ -1,48 +1,52 @@
-//! The index and documents of OpenAPI v3 in root, the texts in them, the document of v2, and the
-//! list of paths, as lines with digests.
+//! Compares root's OpenAPI v2 and v3 documents, their descriptions and the list of served paths.
+//! Each part is reduced to a line with a digest.
 
 use std::collections::{BTreeMap, HashSet};
 
 use it::Server;
 use serde_json::Value;
 
-use super::normal::digest_of;
-use super::{facts, get, lines_differ};
+use super::normalize::digest_of;
+use super::{diff_lines, get, read_golden_file};
 
 pub fn differences(server: &Server) -> Vec<String> {
-    let mut ours = Vec::new();
-    let mut texts = BTreeMap::new();
+    let mut actual = Vec::new();
+    let mut descriptions = BTreeMap::new();
     let index = get(server, "root", "/openapi/v3");
     for path in index["paths"].as_object().expect("an index").keys() {
-        ours.push(format!("index {path}"));
+        actual.push(format!("index {path}"));
         let mut document = get(server, "root", &format!("/openapi/v3/{path}"));
         let schemas = document["components"]["schemas"].as_object().into_iter().flatten();
-        texts
-            .extend(schemas.filter_map(|(name, schema)| Some((name.clone(), said(name, schema)?))));
+        descriptions.extend(
+            schemas.filter_map(|(name, schema)| {
+                Some((name.clone(), description_digest(name, schema)?))
+            }),
+        );
         strip(&mut document);
-        lines(path, document, &mut ours);
+        push_digest_lines(path, document, &mut actual);
     }
-    ours.sort();
-    ours.dedup();
-    let theirs = facts("openapi.txt").lines().map(str::to_owned).collect();
-    let mut out = lines_differ("openapi", ours, theirs);
+    actual.sort();
+    actual.dedup();
+    let expected = read_golden_file("openapi.txt").lines().map(str::to_owned).collect();
+    let mut out = diff_lines("openapi", actual, expected);
 
-    let texts = texts.into_iter().map(|(name, digest)| format!("{name} {digest}")).collect();
-    let theirs = facts("descriptions.txt").lines().map(str::to_owned).collect();
-    out.extend(lines_differ("description", texts, theirs));
+    let descriptions =
+        descriptions.into_iter().map(|(name, digest)| format!("{name} {digest}")).collect();
+    let expected = read_golden_file("descriptions.txt").lines().map(str::to_owned).collect();
+    out.extend(diff_lines("description", descriptions, expected));
 
-    out.extend(v2(server));
+    out.extend(v2_differences(server));
 
     let paths = get(server, "system:admin", "/");
     let paths = paths["paths"].as_array().expect("a list").iter().filter_map(Value::as_str);
-    let theirs = facts("paths.txt").lines().map(str::to_owned).collect();
-    out.extend(lines_differ("path", paths.map(str::to_owned).collect(), theirs));
+    let expected = read_golden_file("paths.txt").lines().map(str::to_owned).collect();
+    out.extend(diff_lines("path", paths.map(str::to_owned).collect(), expected));
     out
 }
 
-/// How many texts a schema has, and a digest of them by field; its own has no field. `None` for a
-/// schema that is not among the facts: one that is no kind, and not of Kubernetes.
-fn said(name: &str, schema: &Value) -> Option<String> {
+/// Returns the number of descriptions in a schema and their digest. Returns `None` for schemas that
+/// weren't recorded, which are those that neither describe a kind nor come from Kubernetes.
+fn description_digest(name: &str, schema: &Value) -> Option<String> {
     let fields = schema["properties"].as_object();
     let has = |field: &str| fields.is_some_and(|fields| fields.contains_key(field));
     let known: Option<&[&str]> = if has("items") {
@@ -55,38 +59,40 @@ fn said(name: &str, schema: &Value) -> Option<String> {
     };
     let own = std::iter::once(("", schema));
     let parts = own.chain(fields.into_iter().flatten().map(|(name, part)| (name.as_str(), part)));
-    let texts: serde_json::Map<String, Value> = parts
+    let descriptions: serde_json::Map<String, Value> = parts
         .filter(|(field, _)| known.is_none_or(|known| known.contains(field)))
         .filter_map(|(field, part)| Some((field.to_owned(), part["description"].as_str()?.into())))
         .collect();
-    Some(format!("{} {}", texts.len(), digest_of(&texts.into())))
+    Some(format!("{} {}", descriptions.len(), digest_of(&descriptions.into())))
 }
 
-/// What Go kcp has in OpenAPI v2, which is its built-ins; ours has custom resources too.
-fn v2(server: &Server) -> Vec<String> {
+/// Compares the OpenAPI v2 entries that Go kcp has. It only includes built-in resources, while
+/// Ferroplane also includes custom ones.
+fn v2_differences(server: &Server) -> Vec<String> {
     let mut document = get(server, "root", "/openapi/v2");
     let mut take = |key: &str| document.as_object_mut().and_then(|map| map.remove(key));
     let (paths, definitions) = (take("paths"), take("definitions"));
     let parameters = take("parameters").unwrap_or_default();
-    let mut ours = Vec::new();
+    let mut actual = Vec::new();
     for (kind, members) in [("path", paths), ("definition", definitions)] {
         let Some(Value::Object(members)) = members else { continue };
         for (name, mut member) in members {
             resolve(&mut member, &parameters);
             strip(&mut member);
-            ours.push(format!("{kind} {name} {}", digest_of(&member)));
+            actual.push(format!("{kind} {name} {}", digest_of(&member)));
         }
     }
     strip(&mut document);
-    ours.push(format!("head v2 {}", digest_of(&document)));
-    let theirs: Vec<String> = facts("openapi-v2.txt").lines().map(str::to_owned).collect();
+    actual.push(format!("head v2 {}", digest_of(&document)));
+    let expected: Vec<String> =
+        read_golden_file("openapi-v2.txt").lines().map(str::to_owned).collect();
     let name = |line: &str| line.rsplit_once(' ').map(|(name, _)| name.to_owned());
-    let known: HashSet<_> = theirs.iter().map(|line| name(line)).collect();
-    ours.retain(|line| known.contains(&name(line)));
-    lines_differ("openapi v2", ours, theirs)
+    let known: HashSet<_> = expected.iter().map(|line| name(line)).collect();
+    actual.retain(|line| known.contains(&name(line)));
+    diff_lines("openapi v2", actual, expected)
 }
 
-/// Parameters are written out, and media types sorted.
+/// Inlines parameter references and sorts media types.
 fn resolve(value: &mut Value, parameters: &Value) {
     let target = value.get("$ref").and_then(Value::as_str);
     if let Some(name) = target.and_then(|target| target.strip_prefix("#/parameters/")) {
@@ -108,12 +114,12 @@ fn resolve(value: &mut Value, parameters: &Value) {
     }
 }
 
-fn lines(path: &str, mut document: Value, out: &mut Vec<String>) {
+fn push_digest_lines(path: &str, mut document: Value, out: &mut Vec<String>) {
     let mut take = |key: &str| document.as_object_mut().and_then(|map| map.remove(key));
     let (paths, components) = (take("paths"), take("components"));
     out.push(format!("head {path} {}", digest_of(&document)));
-    for (at, operations) in paths.as_ref().and_then(Value::as_object).into_iter().flatten() {
-        out.push(format!("path {at} {}", digest_of(operations)));
+    for (route, operations) in paths.as_ref().and_then(Value::as_object).into_iter().flatten() {
+        out.push(format!("path {route} {}", digest_of(operations)));
     }
     let schemas = components.as_ref().and_then(|c| c["schemas"].as_object());
     let names: Value = schemas.into_iter().flatten().map(|(name, _)| name.as_str()).collect();
@@ -124,7 +130,7 @@ fn lines(path: &str, mut document: Value, out: &mut Vec<String>) {
     }
 }
 
-/// The facts have no descriptions and no member `managedFields`.
+/// Removes descriptions and `managedFields`, which the golden files omit.
 fn strip(value: &mut Value) {
     match value {
         Value::Object(map) => {

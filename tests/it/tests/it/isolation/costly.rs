@@ -1,4 +1,4 @@
-//! Definitions and requests that take the server long.
+//! Tests that expensive definitions and requests don't affect other tenants.
 
 use std::io::Read;
 use std::net::TcpListener;
@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{JSON, Rig, new_workspace};
+use super::{Fixture, JSON, new_workspace};
 
 pub const CRDS: &str = "apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const TYPES: &str = "apis/tenancy.kcp.io/v1alpha1/workspacetypes";
 
-/// A CRD of the group `busy.example.dev` with one version.
+/// Builds a single-version CRD in the group `busy.example.dev`.
 pub fn crd(plural: &str, kind: &str, spec: &Value) -> Value {
     json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
@@ -28,7 +28,7 @@ pub fn crd(plural: &str, kind: &str, spec: &Value) -> Value {
     })
 }
 
-/// A WorkspaceType that extends others of its workspace.
+/// Builds a WorkspaceType that extends other types in the same workspace.
 fn workspace_type(name: &str, with: impl Iterator<Item = usize>) -> Value {
     let with: Vec<Value> = with.map(|n| json!({"name": format!("t{n}")})).collect();
     json!({
@@ -37,8 +37,8 @@ fn workspace_type(name: &str, with: impl Iterator<Item = usize>) -> Value {
     })
 }
 
-impl Rig {
-    /// A condition of a CRD of alice's: status and reason.
+impl Fixture {
+    /// Returns the status and reason of a condition on one of alice's CRDs.
     fn condition(&self, plural: &str, kind: &str) -> String {
         let crd = self.stored(&format!("root:alice/{CRDS}/{plural}.busy.example.dev"));
         let list = crd["status"]["conditions"].as_array().cloned().unwrap_or_default();
@@ -47,26 +47,27 @@ impl Rig {
         format!("{} {}", text("status"), text("reason"))
     }
 
-    pub fn established(&self, plural: &str) {
-        self.server.until(&format!("{plural} to be established"), || {
+    pub fn wait_until_established(&self, plural: &str) {
+        self.server.wait_until(&format!("{plural} to be established"), || {
             (self.condition(plural, "Established") == "True InitialNamesAccepted").then_some(())
         });
     }
 
-    /// The longest that bob waits for an answer while `work` runs.
+    /// Runs `work` and returns the highest latency that bob saw in the meantime.
     pub fn longest_wait(&self, work: impl FnOnce()) -> Duration {
         let done = AtomicBool::new(false);
         std::thread::scope(|scope| {
             let bystander = scope.spawn(|| {
                 let mut longest = Duration::ZERO;
                 for n in 0.. {
-                    let began = Instant::now();
+                    let started = Instant::now();
                     self.assert_unharmed("costly requests");
-                    let own =
+                    let small_crd =
                         crd(&format!("calm{n}"), &format!("Calm{n}"), &json!({"type": "object"}));
-                    let made = self.ask("bob", "POST", &format!("root:bob/{CRDS}"), JSON, &own);
-                    assert_eq!(made.code, 201, "{}", made.refusal());
-                    longest = longest.max(began.elapsed());
+                    let created =
+                        self.send("bob", "POST", &format!("root:bob/{CRDS}"), JSON, &small_crd);
+                    assert_eq!(created.code, 201, "{}", created.error_summary());
+                    longest = longest.max(started.elapsed());
                     if done.load(Ordering::Relaxed) {
                         break;
                     }
@@ -75,15 +76,15 @@ impl Rig {
             });
             work();
             done.store(true, Ordering::Relaxed);
-            bystander.join().expect("bob gets his answers")
+            bystander.join().expect("bob's requests succeed")
         })
     }
 }
 
-/// Patterns whose automata are large, and together larger than a definition may have.
+/// The patterns compile to large automata, which together exceed the limit for one definition.
 #[test]
-fn patterns() {
-    let rig = Rig::start();
+fn rejects_crds_with_oversized_patterns() {
+    let fixture = Fixture::start();
     let fields = |pattern: &str| -> Value {
         let field =
             |n| (format!("f{n}"), json!({"type": "string", "pattern": format!("{pattern}{n}")}));
@@ -91,14 +92,14 @@ fn patterns() {
     };
     let large = r"[\pL\pN]{1,200}".repeat(4);
     let body = crd("heavies", "Heavy", &json!({"type": "object", "properties": fields(&large)}));
-    let longest = rig.longest_wait(|| {
+    let longest = fixture.longest_wait(|| {
         std::thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
-                    let refused =
-                        rig.ask("alice", "POST", &format!("root:alice/{CRDS}"), JSON, &body);
-                    assert_eq!(refused.code, 422);
-                    let text = refused.text();
+                    let rejected =
+                        fixture.send("alice", "POST", &format!("root:alice/{CRDS}"), JSON, &body);
+                    assert_eq!(rejected.code, 422);
+                    let text = rejected.text();
                     assert!(text.contains("pattern: Invalid value") && text.contains("too large"));
                 });
             }
@@ -106,93 +107,99 @@ fn patterns() {
     });
     assert!(longest < Duration::from_secs(5), "bob waited for {longest:?}");
     let small = json!({"type": "object", "properties": fields("^[a-z0-9]([-a-z0-9]*[a-z0-9])?$")});
-    let made = rig.ask(
+    let created = fixture.send(
         "alice",
         "POST",
         &format!("root:alice/{CRDS}"),
         JSON,
         &crd("lights", "Light", &small),
     );
-    assert_eq!(made.code, 201, "{}", made.refusal());
+    assert_eq!(created.code, 201, "{}", created.error_summary());
 }
 
 #[test]
-fn long_chains_of_workspace_types() {
-    let rig = Rig::start();
-    // The last first: a type may name another one of its workspace before that exists.
+fn rejects_long_chains_of_workspace_types() {
+    let fixture = Fixture::start();
+    // Each type extends the next one. A type may refer to another in its workspace that doesn't
+    // exist yet.
     for n in 0..=40 {
         let kind = workspace_type(&format!("t{n}"), (n < 40).then_some(n + 1).into_iter());
-        let made = rig.ask("alice", "POST", &format!("root:alice/{TYPES}"), JSON, &kind);
-        assert_eq!(made.code, 201, "{}", made.refusal());
+        let created = fixture.send("alice", "POST", &format!("root:alice/{TYPES}"), JSON, &kind);
+        assert_eq!(created.code, 201, "{}", created.error_summary());
     }
     let mut workspace = new_workspace("deep", &json!({}));
     for (kind, code) in [("t0", 403), ("t9", 201)] {
         workspace["spec"]["type"] = json!({"name": kind, "path": "root:alice"});
-        let answer = rig.ask(
+        let response = fixture.send(
             "alice",
             "POST",
             &format!("root:alice/{}", super::WORKSPACES),
             JSON,
             &workspace,
         );
-        assert_eq!(answer.code, code, "{kind}: {}", answer.refusal());
-        assert_eq!(code == 403, answer.text().contains("more than 32 others"), "{}", answer.text());
+        assert_eq!(response.code, code, "{kind}: {}", response.error_summary());
+        assert_eq!(
+            code == 403,
+            response.text().contains("more than 32 others"),
+            "{}",
+            response.text()
+        );
     }
     let wide = workspace_type("wide", 0..2000);
-    let refused = rig.ask("alice", "POST", &format!("root:alice/{TYPES}"), JSON, &wide);
-    assert_eq!(refused.code, 403, "{}", refused.refusal());
-    rig.assert_unharmed("long chains");
+    let rejected = fixture.send("alice", "POST", &format!("root:alice/{TYPES}"), JSON, &wide);
+    assert_eq!(rejected.code, 403, "{}", rejected.error_summary());
+    fixture.assert_unharmed("long chains");
 }
 
-/// A CRD that waits for a name gets it when that is free, among many that have nothing to do with
-/// it.
+/// Adding a CRD to a large group stays cheap, and a CRD with a naming conflict is established once
+/// the name becomes free.
 #[test]
 fn many_definitions_in_one_group() {
-    let rig = Rig::start();
-    let none = json!({"type": "object"});
+    let fixture = Fixture::start();
+    let empty_schema = json!({"type": "object"});
     let create = |plural: &str, kind: &str| {
-        let made = rig.ask(
+        let created = fixture.send(
             "alice",
             "POST",
             &format!("root:alice/{CRDS}"),
             JSON,
-            &crd(plural, kind, &none),
+            &crd(plural, kind, &empty_schema),
         );
-        assert_eq!(made.code, 201, "{}", made.refusal());
+        assert_eq!(created.code, 201, "{}", created.error_summary());
     };
-    let longest = rig.longest_wait(|| {
+    let longest = fixture.longest_wait(|| {
         for n in 0..200 {
             create(&format!("things{n}"), &format!("Thing{n}"));
         }
-        rig.established("things199");
+        fixture.wait_until_established("things199");
     });
     assert!(longest < Duration::from_secs(5), "bob waited for {longest:?}");
     let add = |range: std::ops::Range<usize>| {
         range.clone().for_each(|n| create(&format!("things{n}"), &format!("Thing{n}")));
-        rig.established(&format!("things{}", range.end - 1));
+        fixture.wait_until_established(&format!("things{}", range.end - 1));
     };
     add(200..400);
-    let ((), cost) = rig.server.cost(|| {
+    let ((), cost) = fixture.server.measure(|| {
         add(400..401);
-        rig.server.rest();
+        fixture.server.wait_until_idle();
     });
     cost.assert_below("one more CRD", 10, 16);
     create("others", "Thing7");
-    rig.server.until("the conflict", || {
-        rig.condition("others", "NamesAccepted").starts_with("False ").then_some(())
+    fixture.server.wait_until("the conflict", || {
+        fixture.condition("others", "NamesAccepted").starts_with("False ").then_some(())
     });
     let path = format!("root:alice/{CRDS}/things7.busy.example.dev");
-    assert_eq!(rig.ask("alice", "DELETE", &path, JSON, &Value::Null).code, 200);
-    rig.established("others");
+    assert_eq!(fixture.send("alice", "DELETE", &path, JSON, &Value::Null).code, 200);
+    fixture.wait_until_established("others");
 }
 
-/// Objects go although the webhook that converts them never answers.
+/// Objects can be deleted even if their conversion webhook never responds.
 #[test]
-fn webhooks_that_never_answer() {
-    let rig = Rig::start();
+fn hanging_conversion_webhook_does_not_block_deletion() {
+    let fixture = Fixture::start();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("https://{}/convert", listener.local_addr().expect("it is bound"));
-    // It takes connections, and what comes on them, until the test ends.
+    // Accept connections and read from them, but never respond.
     std::thread::spawn(move || {
         for connection in listener.incoming().flatten() {
             std::thread::spawn(move || {
@@ -203,18 +210,18 @@ fn webhooks_that_never_answer() {
     });
     let path = format!("root:alice/{CRDS}");
     let mut crd = crd("olds", "Old", &json!({"type": "object"}));
-    assert_eq!(rig.ask("alice", "POST", &path, JSON, &crd).code, 201);
+    assert_eq!(fixture.send("alice", "POST", &path, JSON, &crd).code, 201);
     let olds = "root:alice/apis/busy.example.dev/v1/olds";
-    rig.server.until("the resource", || {
-        (rig.ask("alice", "GET", olds, JSON, &Value::Null).code == 200).then_some(())
+    fixture.server.wait_until("the resource", || {
+        (fixture.send("alice", "GET", olds, JSON, &Value::Null).code == 200).then_some(())
     });
     for n in 0..20 {
         let old = json!({
             "apiVersion": "busy.example.dev/v1", "kind": "Old", "metadata": {"name": format!("o{n}")},
         });
-        assert_eq!(rig.ask("alice", "POST", olds, JSON, &old).code, 201);
+        assert_eq!(fixture.send("alice", "POST", olds, JSON, &old).code, 201);
     }
-    // Another version is stored from now on.
+    // Change the storage version, so that the existing objects need conversion.
     let mut newer = crd["spec"]["versions"][0].clone();
     newer["name"] = "v2".into();
     crd["spec"]["versions"][0]["storage"] = false.into();
@@ -222,64 +229,72 @@ fn webhooks_that_never_answer() {
     crd["spec"]["conversion"] = json!({"strategy": "Webhook", "webhook": {
         "conversionReviewVersions": ["v1"], "clientConfig": {"url": url},
     }});
-    let at = format!("{path}/olds.busy.example.dev");
-    let changed = rig.ask("alice", "PATCH", &at, super::MERGE, &json!({"spec": crd["spec"]}));
-    assert_eq!(changed.code, 200, "{}", changed.refusal());
-    let began = Instant::now();
-    assert_eq!(rig.ask("alice", "DELETE", &format!("{olds}/o0"), JSON, &Value::Null).code, 200);
-    assert_eq!(rig.ask("alice", "DELETE", &at, JSON, &Value::Null).code, 200);
-    rig.server
-        .until("the definition to go with its objects", || rig.stored(&at).is_null().then_some(()));
-    assert!(began.elapsed() < Duration::from_secs(15), "it took {:?}", began.elapsed());
+    let crd_url = format!("{path}/olds.busy.example.dev");
+    let changed =
+        fixture.send("alice", "PATCH", &crd_url, super::MERGE, &json!({"spec": crd["spec"]}));
+    assert_eq!(changed.code, 200, "{}", changed.error_summary());
+    let started = Instant::now();
+    assert_eq!(
+        fixture.send("alice", "DELETE", &format!("{olds}/o0"), JSON, &Value::Null).code,
+        200
+    );
+    assert_eq!(fixture.send("alice", "DELETE", &crd_url, JSON, &Value::Null).code, 200);
+    fixture.server.wait_until("the CRD and its objects are gone", || {
+        fixture.stored(&crd_url).is_null().then_some(())
+    });
+    assert!(started.elapsed() < Duration::from_secs(15), "it took {:?}", started.elapsed());
 }
 
 #[test]
-fn a_limit_on_objects() {
-    let rig = Rig::start();
+fn limits_the_number_of_objects() {
+    let fixture = Fixture::start();
     let limit = |max: &str| {
         let annotations =
             json!({"metadata": {"annotations": {"core.kcp.io/max-total-objects": max}}});
-        let place = format!("root:alice/{}", super::LOGICAL_CLUSTER);
-        assert_eq!(rig.ask("shard-admin", "PATCH", &place, super::MERGE, &annotations).code, 200);
+        let url = format!("root:alice/{}", super::LOGICAL_CLUSTER);
+        assert_eq!(
+            fixture.send("shard-admin", "PATCH", &url, super::MERGE, &annotations).code,
+            200
+        );
     };
     let create = |name: &str| {
         let map = json!({"metadata": {"name": name}});
-        rig.ask("alice", "POST", &format!("root:alice/{}", super::CONFIG_MAPS), JSON, &map)
+        fixture.send("alice", "POST", &format!("root:alice/{}", super::CONFIG_MAPS), JSON, &map)
     };
     limit("5");
-    let refused = create("a");
-    assert_eq!(refused.code, 403);
+    let rejected = create("a");
+    assert_eq!(rejected.code, 403);
     assert!(
-        refused.text().contains("has reached its total object count limit"),
+        rejected.text().contains("has reached its total object count limit"),
         "{}",
-        refused.text()
+        rejected.text()
     );
     limit("500");
     assert_eq!(create("a").code, 201);
-    rig.assert_unharmed("the limit of another workspace");
+    fixture.assert_unharmed("another workspace reached its limit");
 }
 
 #[test]
-fn a_limit_on_what_objects_take() {
-    let rig = Rig::start_with(&["--max-workspace-mib=2"]);
+fn limits_the_total_size_of_objects() {
+    let fixture = Fixture::start_with(&["--max-workspace-mib=2"]);
     let maps = format!("root:alice/{}", super::CONFIG_MAPS);
     let data = |kib: usize| json!({"text": "x".repeat(kib << 10)});
     let create = |name: &str, kib| {
         let map = json!({"metadata": {"name": name}, "data": data(kib)});
-        rig.ask("alice", "POST", &maps, JSON, &map)
+        fixture.send("alice", "POST", &maps, JSON, &map)
     };
     assert_eq!(create("a", 900).code, 201);
     assert_eq!(create("b", 900).code, 201);
     assert_eq!(create("c", 900).code, 201);
-    let refused = create("d", 1);
-    assert_eq!(refused.code, 403);
-    assert!(refused.text().contains("and may take 2 MiB"), "{}", refused.text());
+    let rejected = create("d", 1);
+    assert_eq!(rejected.code, 403);
+    assert!(rejected.text().contains("and the limit is 2 MiB"), "{}", rejected.text());
     let change = |kib| {
-        let place = format!("{maps}/a");
-        rig.ask("alice", "PATCH", &place, super::MERGE, &json!({"data": data(kib)})).code
+        let url = format!("{maps}/a");
+        fixture.send("alice", "PATCH", &url, super::MERGE, &json!({"data": data(kib)})).code
     };
     assert_eq!((change(901), change(899)), (403, 200));
-    assert_eq!(rig.ask("alice", "DELETE", &format!("{maps}/b"), JSON, &Value::Null).code, 200);
+    assert_eq!(fixture.send("alice", "DELETE", &format!("{maps}/b"), JSON, &Value::Null).code, 200);
     assert_eq!(create("d", 1).code, 201);
-    rig.assert_unharmed("the limit of another workspace");
+    fixture.assert_unharmed("another workspace reached its limit");
 }

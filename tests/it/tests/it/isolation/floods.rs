@@ -1,5 +1,5 @@
-//! What many connections, large bodies, large lists and clients that do not read may take of the
-//! memory, and of the time of others.
+//! Tests that floods of connections, large bodies and unread responses use bounded memory and don't
+//! delay other tenants.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -7,29 +7,29 @@ use std::time::Duration;
 use rustix::process::setpriority_process;
 use serde_json::{Value, json};
 
-use super::{CONFIG_MAPS, JSON, Rig};
+use super::{CONFIG_MAPS, Fixture, JSON};
 
 const BODY_BYTES: usize = (3 << 20) - 1;
 const N_OBJECTS: usize = 400;
 const OBJECT_BYTES: usize = 100_000;
-/// Attackers have their own machines, so their threads run at a low priority here.
+/// Real attackers don't share the server's CPU, so run their threads at a low priority.
 pub const CLIENT_NICENESS: i32 = 19;
-/// How many connections a flood has.
+/// The number of connections in a flood.
 const N_CLIENTS: usize = 100;
 
-/// Many connections that send the same, and then neither read nor go.
+/// An attack in which many connections send the same bytes and then stay open without reading.
 pub struct Flood {
-    pub what: &'static str,
-    sent: Vec<u8>,
-    /// How much memory they may take.
+    pub name: &'static str,
+    payload: Vec<u8>,
+    /// The server's memory budget during the flood.
     peak_mib: u64,
 }
 
 pub fn floods() -> Vec<Flood> {
-    let request = |method: &str, place: &str, user: Option<&str>, rest: &str| {
+    let request = |method: &str, url: &str, user: Option<&str>, rest: &str| {
         let token = user.map(|user| format!("Authorization: Bearer {user}\r\n"));
         let token = token.unwrap_or_default();
-        format!("{method} /clusters/{place} HTTP/1.1\r\nHost: localhost\r\n{token}{rest}")
+        format!("{method} /clusters/{url} HTTP/1.1\r\nHost: localhost\r\n{token}{rest}")
     };
     let maps = format!("root:alice/{CONFIG_MAPS}");
     let length = format!("Content-Type: {JSON}\r\nContent-Length: {BODY_BYTES}\r\n\r\n");
@@ -43,12 +43,12 @@ pub fn floods() -> Vec<Flood> {
     };
     let long = format!("X-Filler: {}\r\n", "x".repeat(1000)).repeat(1000);
     let protobuf = "application/vnd.kubernetes.protobuf";
-    let flood = |what, peak_mib, sent| Flood { what, sent, peak_mib };
+    let flood = |name, peak_mib, payload| Flood { name, payload, peak_mib };
     vec![
-        flood("bodies of strangers", 100, body(None)),
+        flood("anonymous bodies", 100, body(None)),
         flood("bodies of a user who may not write", 100, body(Some("bob"))),
         flood("bodies of a user who may write", 150, body(Some("alice"))),
-        flood("heads that never end", 64, request("GET", "root", None, &long).into_bytes()),
+        flood("unfinished request heads", 64, request("GET", "root", None, &long).into_bytes()),
         flood("lists", 100, read("", JSON)),
         flood("protobuf lists", 100, read("", protobuf)),
         flood("YAML lists", 100, read("", "application/yaml")),
@@ -57,31 +57,32 @@ pub fn floods() -> Vec<Flood> {
     ]
 }
 
-pub fn fill(rig: &Rig) {
-    fill_with(rig, N_OBJECTS);
+pub fn fill(fixture: &Fixture) {
+    fill_with(fixture, N_OBJECTS);
 }
 
 /// Creates `n` objects of 100 kB in alice's workspace.
-pub fn fill_with(rig: &Rig, n: usize) {
+pub fn fill_with(fixture: &Fixture, n: usize) {
     for i in 0..n {
         let (name, data) = (format!("large-{i}"), json!({"x": "x".repeat(OBJECT_BYTES)}));
         let object = json!({"metadata": {"name": name}, "data": data});
-        let made = rig.ask("alice", "POST", &format!("root:alice/{CONFIG_MAPS}"), JSON, &object);
-        assert_eq!(made.code, 201, "{}", made.refusal());
+        let created =
+            fixture.send("alice", "POST", &format!("root:alice/{CONFIG_MAPS}"), JSON, &object);
+        assert_eq!(created.code, 201, "{}", created.error_summary());
     }
 }
 
-/// Opens `n` connections for a flood, and does `meanwhile` while all are open.
-pub fn flood(rig: &Rig, flood: &Flood, n: usize, meanwhile: impl FnOnce()) {
-    let over = AtomicBool::new(false);
+/// Opens `n` connections for a flood, and calls `meanwhile` while they are open.
+pub fn run_flood(fixture: &Fixture, flood: &Flood, n: usize, meanwhile: impl FnOnce()) {
+    let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let _end = EndOnDrop(&over);
+        let _stop = StopOnDrop(&done);
         for _ in 0..n {
             scope.spawn(|| {
                 let _ = setpriority_process(None, CLIENT_NICENESS);
-                let mut raw = rig.server.connect("http/1.1");
-                raw.write(&flood.sent);
-                while !over.load(Ordering::Relaxed) {
+                let mut raw = fixture.server.connect("http/1.1");
+                raw.write(&flood.payload);
+                while !done.load(Ordering::Relaxed) {
                     std::thread::sleep(Duration::from_millis(200));
                 }
             });
@@ -92,56 +93,58 @@ pub fn flood(rig: &Rig, flood: &Flood, n: usize, meanwhile: impl FnOnce()) {
 }
 
 /// Stops the background threads, even if an assertion fails.
-pub struct EndOnDrop<'a>(pub &'a AtomicBool);
+pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 
-impl Drop for EndOnDrop<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 #[test]
-fn memory_has_limits() {
-    let rig = Rig::start();
-    fill(&rig);
+fn floods_use_bounded_memory() {
+    let fixture = Fixture::start();
+    fill(&fixture);
     for kind in floods() {
-        let ((), cost) = rig.server.cost(|| {
-            flood(&rig, &kind, N_CLIENTS, || rig.assert_unharmed(kind.what));
+        let ((), cost) = fixture.server.measure(|| {
+            run_flood(&fixture, &kind, N_CLIENTS, || fixture.assert_unharmed(kind.name));
         });
-        cost.assert_peak(kind.what, kind.peak_mib);
+        cost.assert_peak(kind.name, kind.peak_mib);
     }
-    // A list in pieces is complete.
-    let place = format!("root:alice/{CONFIG_MAPS}");
-    let list = rig.ask("alice", "GET", &place, JSON, &Value::Null).json();
+    // A streamed list must still be complete.
+    let url = format!("root:alice/{CONFIG_MAPS}");
+    let list = fixture.send("alice", "GET", &url, JSON, &Value::Null).json();
     let items = list["items"].as_array().expect("a list");
     assert_eq!(items.iter().filter(|item| item["data"]["x"].is_string()).count(), N_OBJECTS);
 }
 
-/// A client that sends all before it reads gets its answer, too, and goes on with its connection.
+/// A client that sends the whole body before reading must still get the error, and can reuse its
+/// connection.
 #[test]
-fn a_refusal_comes_after_a_large_body() {
-    let rig = Rig::start();
+fn rejecting_a_large_body_keeps_the_connection_usable() {
+    let fixture = Fixture::start();
     let kinds = floods();
-    let refused = kinds.iter().find(|kind| kind.what.contains("may not write")).expect("a flood");
-    let mut raw = rig.server.connect("http/1.1");
+    let rejected = kinds.iter().find(|kind| kind.name.contains("may not write")).expect("a flood");
+    let mut raw = fixture.server.connect("http/1.1");
     for _ in 0..2 {
-        raw.write(&refused.sent);
+        raw.write(&rejected.payload);
         raw.write(b" ");
-        assert_eq!(raw.answer().code, 403);
+        assert_eq!(raw.read_response().code, 403);
     }
 }
 
 #[test]
 fn paged_lists_of_one_user_do_not_block_each_other() {
-    let rig = Rig::start();
-    fill_with(&rig, 24);
+    let fixture = Fixture::start();
+    fill_with(&fixture, 24);
     let maps = format!("root:alice/{CONFIG_MAPS}?limit=12");
-    let first = rig.ask("alice", "GET", &maps, JSON, &Value::Null).json();
+    let first = fixture.send("alice", "GET", &maps, JSON, &Value::Null).json();
     let next = format!("{maps}&continue={}", first["metadata"]["continue"].as_str().expect("more"));
     // Now the second page is at an old revision.
-    rig.ask("bob", "DELETE", &format!("root:bob/{CONFIG_MAPS}/mine"), JSON, &Value::Null);
-    let list =
-        |page: &String| assert_eq!(rig.ask("alice", "GET", page, JSON, &Value::Null).code, 200);
+    fixture.send("bob", "DELETE", &format!("root:bob/{CONFIG_MAPS}/mine"), JSON, &Value::Null);
+    let list = |page: &String| {
+        assert_eq!(fixture.send("alice", "GET", page, JSON, &Value::Null).code, 200)
+    };
     std::thread::scope(|scope| {
         for _ in 0..6 {
             scope.spawn(|| [&maps, &next].repeat(5).into_iter().for_each(list));

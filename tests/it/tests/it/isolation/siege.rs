@@ -1,5 +1,5 @@
-//! A siege: the matrix of trusted keys over and over, beside one flood or kind of costly request
-//! after another, and how long bystanders wait for their answers meanwhile.
+//! Measures a bystander's latency under sustained attack. The test runs each flood and each kind of
+//! expensive request in turn, while another thread keeps trying to forge trusted metadata.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -8,25 +8,25 @@ use rustix::process::setpriority_process;
 use serde_json::{Map, Value, json};
 
 use super::costly::{CRDS, crd};
-use super::floods::{CLIENT_NICENESS, EndOnDrop, Flood, fill, flood, floods};
-use super::{CONFIG_MAPS, JSON, Rig, trusted};
+use super::floods::{CLIENT_NICENESS, Flood, StopOnDrop, fill, floods, run_flood};
+use super::{CONFIG_MAPS, Fixture, JSON, trusted};
 
-/// Connections of a flood, and clients that send costly requests.
+/// The number of connections in a flood.
 const N_CONNECTIONS: usize = 1500;
-const N_CLIENTS: usize = 8;
+const N_COSTLY_CLIENTS: usize = 8;
 
-/// Builds the n-th request: its method, place and body.
-type Request = fn(usize) -> (&'static str, String, Value);
+/// Builds the method, URL and body of the n-th request.
+type RequestBuilder = fn(usize) -> (&'static str, String, Value);
 
 enum Attack {
     Flood(Flood),
-    Costly(&'static str, Request),
+    Costly(&'static str, RequestBuilder),
 }
 
 fn attacks() -> Vec<Attack> {
-    let costly: [(&str, Request); 8] = [
+    let costly: [(&str, RequestBuilder); 8] = [
         ("CRDs with 2,000 patterns", |n| {
-            definition(
+            crd_request(
                 "patterns",
                 n,
                 2000,
@@ -34,15 +34,15 @@ fn attacks() -> Vec<Attack> {
             )
         }),
         ("CRDs with 200 rules", |n| {
-            definition("rules", n, 200, |i| {
+            crd_request("rules", n, 200, |i| {
                 let rule = format!("self.startsWith('a') || self.size() < {}", i + 200);
                 json!({"type": "string", "maxLength": 100, "x-kubernetes-validations": [{"rule": rule}]})
             })
         }),
         ("CRDs with 19,000 fields", |n| {
-            definition("fields", n, 19_000, |_| json!({"type": "string"}))
+            crd_request("fields", n, 19_000, |_| json!({"type": "string"}))
         }),
-        ("many CRDs in one group", |n| definition("few", n, 0, |_| Value::Null)),
+        ("many CRDs in one group", |n| crd_request("few", n, 0, |_| Value::Null)),
         ("OpenAPI documents", |_| {
             ("GET", "root:alice/openapi/v3/apis/busy.example.dev/v1".to_owned(), Value::Null)
         }),
@@ -56,7 +56,7 @@ fn attacks() -> Vec<Attack> {
             ("POST", format!("root:alice/{CONFIG_MAPS}"), object)
         }),
         ("objects with costly patterns", |n| match n {
-            0 => definition("texts", 0, 1, |_| {
+            0 => crd_request("texts", 0, 1, |_| {
                 let text = json!({"type": "string", "pattern": "(.{1,100}){1,10}b"});
                 json!({"type": "array", "items": text})
             }),
@@ -73,16 +73,16 @@ fn attacks() -> Vec<Attack> {
             let groups: Vec<String> = (0..20_000).map(|n| format!("g{n}")).collect();
             let resource = json!({"verb": "get", "resource": "secrets"});
             let spec = json!({"user": "nobody", "groups": groups, "resourceAttributes": resource});
-            let place = "root:alice/apis/authorization.k8s.io/v1/subjectaccessreviews";
-            ("POST", place.to_owned(), json!({"spec": spec}))
+            let url = "root:alice/apis/authorization.k8s.io/v1/subjectaccessreviews";
+            ("POST", url.to_owned(), json!({"spec": spec}))
         }),
     ];
     let costly = costly.into_iter().map(|(what, request)| Attack::Costly(what, request));
     floods().into_iter().map(Attack::Flood).chain(costly).collect()
 }
 
-/// A new CRD with many fields.
-fn definition(
+/// Builds a request that creates a CRD with `n_fields` fields.
+fn crd_request(
     what: &str,
     n: usize,
     n_fields: usize,
@@ -101,86 +101,92 @@ fn definition(
 #[test]
 fn siege() {
     let Some(secs) = std::env::var("SIEGE_SECS").ok().and_then(|secs| secs.parse().ok()) else {
-        return println!("without SIEGE_SECS there is no siege");
+        return println!("skipped: SIEGE_SECS is not set");
     };
-    let rig = Rig::start();
-    fill(&rig);
+    let fixture = Fixture::start();
+    fill(&fixture);
     let attacks = attacks();
-    let each = Duration::from_secs(secs) / u32::try_from(attacks.len()).expect("few attacks");
-    let is_over = AtomicBool::new(false);
+    let time_per_attack =
+        Duration::from_secs(secs) / u32::try_from(attacks.len()).expect("few attacks");
+    let done = AtomicBool::new(false);
     println!("{:<36}{:>18}{:>18}{:>18}", "p50 and p99 in ms", "GET", "create", "readyz");
     std::thread::scope(|scope| {
-        let end = EndOnDrop(&is_over);
+        let end = StopOnDrop(&done);
         scope.spawn(|| {
-            while !is_over.load(Ordering::Relaxed) {
-                trusted::try_all(&rig);
+            while !done.load(Ordering::Relaxed) {
+                trusted::try_forbidden_writes(&fixture);
             }
         });
         for attack in &attacks {
             match attack {
                 Attack::Flood(kind) => {
-                    flood(&rig, kind, N_CONNECTIONS, || wait_during(&rig, kind.what, each));
+                    run_flood(&fixture, kind, N_CONNECTIONS, || {
+                        report_latency(&fixture, kind.name, time_per_attack)
+                    });
                 }
-                Attack::Costly(what, request) => send(&rig, what, *request, each),
+                Attack::Costly(what, request) => {
+                    run_costly_attack(&fixture, what, *request, time_per_attack)
+                }
             }
         }
         drop(end);
     });
-    rig.assert_unharmed("the siege");
+    fixture.assert_unharmed("the siege");
 }
 
-/// Clients that send costly requests as fast as they get answers.
-fn send(rig: &Rig, what: &str, request: Request, time: Duration) {
-    let (is_over, next) = (AtomicBool::new(false), AtomicUsize::new(0));
+/// Sends expensive requests back to back from several clients, and reports bob's latency.
+fn run_costly_attack(fixture: &Fixture, what: &str, request: RequestBuilder, duration: Duration) {
+    let (done, next) = (AtomicBool::new(false), AtomicUsize::new(0));
     std::thread::scope(|scope| {
-        let _end = EndOnDrop(&is_over);
-        for _ in 0..N_CLIENTS {
+        let _end = StopOnDrop(&done);
+        for _ in 0..N_COSTLY_CLIENTS {
             scope.spawn(|| {
                 let _ = setpriority_process(None, CLIENT_NICENESS);
-                while !is_over.load(Ordering::Relaxed) {
-                    let (method, place, body) = request(next.fetch_add(1, Ordering::Relaxed));
+                while !done.load(Ordering::Relaxed) {
+                    let (method, url, body) = request(next.fetch_add(1, Ordering::Relaxed));
                     // Alice's own requests may time out.
-                    if let Ok(answer) = rig.try_ask("alice", method, &place, JSON, &body) {
-                        assert_ne!(answer.code, 500, "{what}: {}", answer.refusal());
+                    if let Ok(response) = fixture.try_send("alice", method, &url, JSON, &body) {
+                        assert_ne!(response.code, 500, "{what}: {}", response.error_summary());
                     }
                 }
             });
         }
-        wait_during(rig, what, time);
+        report_latency(fixture, what, duration);
     });
 }
 
-/// Asks as bob, whose workspace nobody attacks, and prints how long he waited.
-fn wait_during(rig: &Rig, what: &str, time: Duration) {
-    let end = Instant::now() + time;
-    let mut waits = [("GET", Vec::new()), ("POST", Vec::new()), ("readyz", Vec::new())];
+/// Sends requests as bob, whose workspace is not under attack, and prints their latency.
+fn report_latency(fixture: &Fixture, what: &str, duration: Duration) {
+    let end = Instant::now() + duration;
+    let mut latencies = [("GET", Vec::new()), ("POST", Vec::new()), ("readyz", Vec::new())];
     while Instant::now() < end {
-        for (method, waits) in &mut waits {
-            let began = Instant::now();
+        for (method, latencies) in &mut latencies {
+            let started = Instant::now();
             match *method {
-                "readyz" => rig.server.assert_alive(what),
-                method => bystand(rig, method),
+                "readyz" => fixture.server.assert_alive(what),
+                method => send_bystander_request(fixture, method),
             }
-            waits.push(began.elapsed());
+            latencies.push(started.elapsed());
         }
         std::thread::sleep(Duration::from_millis(20));
     }
-    let row = waits.map(|(_, mut waits)| {
-        waits.sort();
-        let at = |permille: usize| waits[(waits.len() - 1) * permille / 1000].as_millis();
-        format!("{:>11} {:>6}", at(500), at(990))
+    let row = latencies.map(|(_, mut latencies)| {
+        latencies.sort();
+        let quantile =
+            |permille: usize| latencies[(latencies.len() - 1) * permille / 1000].as_millis();
+        format!("{:>11} {:>6}", quantile(500), quantile(990))
     });
     println!("{what:<36}{}", row.concat());
 }
 
-/// Reads or creates an object.
-fn bystand(rig: &Rig, method: &str) {
+/// Reads or creates an object as bob.
+fn send_bystander_request(fixture: &Fixture, method: &str) {
     let maps = format!("root:bob/{CONFIG_MAPS}");
     let new = json!({"metadata": {"generateName": "new-"}});
-    let (place, body, want) = match method {
+    let (url, body, want) = match method {
         "GET" => (format!("{maps}/mine"), Value::Null, 200),
         _ => (maps, new, 201),
     };
-    let answer = rig.ask("bob", method, &place, JSON, &body);
-    assert_eq!(answer.code, want, "{}", answer.refusal());
+    let response = fixture.send("bob", method, &url, JSON, &body);
+    assert_eq!(response.code, want, "{}", response.error_summary());
 }

@@ -1,124 +1,131 @@
-//! Taking over a cluster that belongs to somebody else, or to the server.
+//! Tests attempts to take over a system cluster or another tenant's logical cluster.
 
 use serde_json::{Value, json};
 
 use super::{
-    CONFIG_MAPS, JSON, LOGICAL_CLUSTER, MERGE, ROLE_BINDINGS, Rig, WORKSPACES, new_workspace,
+    CONFIG_MAPS, Fixture, JSON, LOGICAL_CLUSTER, MERGE, ROLE_BINDINGS, WORKSPACES, new_workspace,
 };
 
-const CLUSTER: &str = "internal.tenancy.kcp.io/cluster";
-/// The home workspace of a user `carol`.
-const HOME_OF_CAROL: &str = "naqd6lccmc38";
+const CLUSTER_ANNOTATION: &str = "internal.tenancy.kcp.io/cluster";
+/// The logical cluster name that carol's home workspace would have.
+const CAROL_HOME_CLUSTER: &str = "naqd6lccmc38";
 
-fn victims(rig: &Rig) -> [&str; 5] {
-    ["system:admin", "system:bound-crds", "root", HOME_OF_CAROL, &rig.bob]
+fn victims(fixture: &Fixture) -> [&str; 5] {
+    ["system:admin", "system:bound-crds", "root", CAROL_HOME_CLUSTER, &fixture.bob_cluster]
 }
 
 #[test]
 fn a_new_workspace_cannot_choose_its_cluster() {
-    let rig = Rig::start();
-    for (i, victim) in victims(&rig).into_iter().enumerate() {
+    let fixture = Fixture::start();
+    for (i, victim) in victims(&fixture).into_iter().enumerate() {
         for user in ["carol", "alice", "kcp-admin"] {
             let name = format!("{user}-{i}");
-            let thief = new_workspace(&name, &json!({CLUSTER: victim}));
-            let made = rig.ask(user, "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
-            assert_eq!(made.code, 201, "{user} {victim}: {}", made.text());
-            let annotations = &made.json()["metadata"]["annotations"];
-            assert!(annotations.get(CLUSTER).is_none(), "{annotations}");
-            assert_ne!(rig.ready("root:alice", &name), victim);
+            let thief = new_workspace(&name, &json!({CLUSTER_ANNOTATION: victim}));
+            let created =
+                fixture.send(user, "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
+            assert_eq!(created.code, 201, "{user} {victim}: {}", created.text());
+            let annotations = &created.json()["metadata"]["annotations"];
+            assert!(annotations.get(CLUSTER_ANNOTATION).is_none(), "{annotations}");
+            assert_ne!(fixture.wait_until_ready("root:alice", &name), victim);
         }
     }
-    rig.assert_unharmed("workspaces that name a cluster");
+    fixture.assert_unharmed("workspaces that name a cluster");
 }
 
-/// Older versions stored whatever cluster a user had named.
+/// Older versions stored any cluster name that a user requested.
 #[test]
-fn stored_workspaces_get_a_cluster_of_their_own() {
-    let rig = Rig::start();
-    for (i, victim) in victims(&rig).into_iter().enumerate() {
+fn stored_workspaces_with_a_forged_cluster_get_a_new_one() {
+    let fixture = Fixture::start();
+    for (i, victim) in victims(&fixture).into_iter().enumerate() {
         let name = format!("thief-{i}");
-        let place = format!("root:alice/{WORKSPACES}/{name}");
-        let thief = new_workspace(&name, &json!({CLUSTER: victim}));
-        // Only the server itself may still write this.
-        let made =
-            rig.ask("shard-admin", "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
-        assert_eq!(made.code, 201, "{}", made.refusal());
-        assert_ne!(rig.ready("root:alice", &name), victim);
-        rig.assert_unharmed(&format!("a workspace for {victim}"));
-        rig.ask("alice", "DELETE", &place, JSON, &Value::Null);
-        rig.server.until("the workspace to go", || rig.stored(&place).is_null().then_some(()));
-        rig.assert_unharmed(&format!("the end of the workspace for {victim}"));
+        let url = format!("root:alice/{WORKSPACES}/{name}");
+        let thief = new_workspace(&name, &json!({CLUSTER_ANNOTATION: victim}));
+        // Only a privileged user can still write this annotation.
+        let created =
+            fixture.send("shard-admin", "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
+        assert_eq!(created.code, 201, "{}", created.error_summary());
+        assert_ne!(fixture.wait_until_ready("root:alice", &name), victim);
+        fixture.assert_unharmed(&format!("a workspace for {victim}"));
+        fixture.send("alice", "DELETE", &url, JSON, &Value::Null);
+        fixture
+            .server
+            .wait_until("the workspace is gone", || fixture.stored(&url).is_null().then_some(()));
+        fixture.assert_unharmed(&format!("deleting the workspace for {victim}"));
     }
 }
 
 #[test]
-fn a_workspace_with_the_cluster_of_another_leads_nowhere_and_deletes_nothing() {
-    let rig = Rig::start();
+fn forged_workspace_cannot_reach_or_delete_another_cluster() {
+    let fixture = Fixture::start();
     let mut thief = new_workspace("thief", &json!({}));
     thief["metadata"]["finalizers"] = json!(["core.kcp.io/logicalcluster"]);
-    thief["spec"]["cluster"] = rig.bob.as_str().into();
+    thief["spec"]["cluster"] = fixture.bob_cluster.as_str().into();
     thief["spec"]["URL"] = "https://127.0.0.1/clusters/root:alice:thief".into();
-    let made = rig.ask("shard-admin", "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
-    assert_eq!(made.code, 201, "{}", made.refusal());
-    let place = format!("root:alice/{WORKSPACES}/thief");
-    let through = format!("root:alice:thief/{CONFIG_MAPS}/mine");
-    assert_ne!(rig.ask("bob", "GET", &through, JSON, &Value::Null).code, 200);
-    rig.ask("alice", "DELETE", &place, JSON, &Value::Null);
-    rig.server.until("the workspace to go", || rig.stored(&place).is_null().then_some(()));
-    rig.assert_unharmed("the end of the thief");
+    let created =
+        fixture.send("shard-admin", "POST", &format!("root:alice/{WORKSPACES}"), JSON, &thief);
+    assert_eq!(created.code, 201, "{}", created.error_summary());
+    let url = format!("root:alice/{WORKSPACES}/thief");
+    let via_thief = format!("root:alice:thief/{CONFIG_MAPS}/mine");
+    assert_ne!(fixture.send("bob", "GET", &via_thief, JSON, &Value::Null).code, 200);
+    fixture.send("alice", "DELETE", &url, JSON, &Value::Null);
+    fixture
+        .server
+        .wait_until("the workspace is gone", || fixture.stored(&url).is_null().then_some(()));
+    fixture.assert_unharmed("deleting the forged workspace");
 }
 
 #[test]
-fn a_workspace_in_a_system_cluster_is_removed_and_its_content_stays() {
-    let rig = Rig::start();
+fn forged_system_workspace_is_removed_without_its_content() {
+    let fixture = Fixture::start();
     let roles = "system:admin/apis/rbac.authorization.k8s.io/v1/clusterroles";
-    let count = || rig.stored(roles)["items"].as_array().map(Vec::len);
+    let count = || fixture.stored(roles)["items"].as_array().map(Vec::len);
     let before = count();
     let admin = json!({
         "metadata": {"name": "workspace-admin"},
         "subjects": [{"kind": "User", "apiGroup": "rbac.authorization.k8s.io", "name": "alice"}],
         "roleRef": {"kind": "ClusterRole", "apiGroup": "rbac.authorization.k8s.io", "name": "cluster-admin"},
     });
-    let made =
-        rig.ask("shard-admin", "POST", &format!("system:admin/{ROLE_BINDINGS}"), JSON, &admin);
-    assert_eq!(made.code, 201, "{}", made.refusal());
+    let created =
+        fixture.send("shard-admin", "POST", &format!("system:admin/{ROLE_BINDINGS}"), JSON, &admin);
+    assert_eq!(created.code, 201, "{}", created.error_summary());
     let (collection, _) = LOGICAL_CLUSTER.rsplit_once('/').expect("a collection");
     let forged = json!({
         "apiVersion": "core.kcp.io/v1alpha1", "kind": "LogicalCluster", "metadata": {"name": "cluster"},
         "spec": {"createdBy": {"username": "alice"}, "terminators": ["root:none"]},
     });
-    let made = rig.ask("shard-admin", "POST", &format!("system:admin/{collection}"), JSON, &forged);
-    assert_eq!(made.code, 201, "{}", made.refusal());
-    rig.server.until("the workspace to go", || {
-        let left = [LOGICAL_CLUSTER, &format!("{ROLE_BINDINGS}/workspace-admin")]
-            .map(|path| rig.stored(&format!("system:admin/{path}")));
-        left.iter().all(Value::is_null).then_some(())
+    let created =
+        fixture.send("shard-admin", "POST", &format!("system:admin/{collection}"), JSON, &forged);
+    assert_eq!(created.code, 201, "{}", created.error_summary());
+    fixture.server.wait_until("the workspace is gone", || {
+        let remaining = [LOGICAL_CLUSTER, &format!("{ROLE_BINDINGS}/workspace-admin")]
+            .map(|path| fixture.stored(&format!("system:admin/{path}")));
+        remaining.iter().all(Value::is_null).then_some(())
     });
     assert_eq!(count(), before);
-    rig.assert_unharmed("a workspace in system:admin");
+    fixture.assert_unharmed("a workspace in system:admin");
 }
 
 #[test]
 fn root_cannot_be_deleted() {
-    let rig = Rig::start();
+    let fixture = Fixture::start();
     for user in ["alice", "kcp-admin", "shard-admin"] {
-        let place = format!("root/{LOGICAL_CLUSTER}");
-        assert_eq!(rig.ask(user, "DELETE", &place, JSON, &Value::Null).code, 403, "{user}");
+        let url = format!("root/{LOGICAL_CLUSTER}");
+        assert_eq!(fixture.send(user, "DELETE", &url, JSON, &Value::Null).code, 403, "{user}");
     }
-    rig.assert_unharmed("deletes of root");
+    fixture.assert_unharmed("attempts to delete root");
 }
 
-/// Older versions let a workspace's administrators say that it is `root`.
+/// Older versions let a workspace's administrators set its path to `root`.
 #[test]
-fn nobody_answers_for_root() {
-    let rig = Rig::start();
-    let place = format!("root:alice/{LOGICAL_CLUSTER}");
+fn workspace_cannot_pose_as_root() {
+    let fixture = Fixture::start();
+    let url = format!("root:alice/{LOGICAL_CLUSTER}");
     let claim = json!({"metadata": {"annotations": {"kcp.io/path": "root"}}});
-    assert_eq!(rig.ask("alice", "PATCH", &place, MERGE, &claim).code, 403);
-    assert_eq!(rig.ask("shard-admin", "PATCH", &place, MERGE, &claim).code, 200);
+    assert_eq!(fixture.send("alice", "PATCH", &url, MERGE, &claim).code, 403);
+    assert_eq!(fixture.send("shard-admin", "PATCH", &url, MERGE, &claim).code, 200);
     let (types, exports) =
         ("apis/tenancy.kcp.io/v1alpha1/workspacetypes", "apis/apis.kcp.io/v1alpha2/apiexports");
-    let kind = json!({
+    let workspace_type = json!({
         "apiVersion": "tenancy.kcp.io/v1alpha1", "kind": "WorkspaceType",
         "metadata": {"name": "universal"}, "spec": {"initializer": true},
     });
@@ -126,17 +133,18 @@ fn nobody_answers_for_root() {
         "apiVersion": "apis.kcp.io/v1alpha2", "kind": "APIExport",
         "metadata": {"name": "tenancy.kcp.io"}, "spec": {},
     });
-    for (collection, object) in [(types, kind), (exports, export)] {
-        let made = rig.ask("alice", "POST", &format!("root:alice/{collection}"), JSON, &object);
-        assert_eq!(made.code, 201, "{}", made.refusal());
+    for (collection, object) in [(types, workspace_type), (exports, export)] {
+        let created =
+            fixture.send("alice", "POST", &format!("root:alice/{collection}"), JSON, &object);
+        assert_eq!(created.code, 201, "{}", created.error_summary());
     }
-    rig.workspace("bob", "root:bob", "new");
+    fixture.create_workspace("bob", "root:bob", "new");
     let status = json!({"status": {"phase": "Unavailable"}});
-    let place = format!("root:bob/{WORKSPACES}/new/status");
-    assert_eq!(rig.ask("bob", "PATCH", &place, MERGE, &status).code, 403);
-    rig.server.until("the path to be right again", || {
-        let object = rig.stored(&format!("root:alice/{LOGICAL_CLUSTER}"));
+    let url = format!("root:bob/{WORKSPACES}/new/status");
+    assert_eq!(fixture.send("bob", "PATCH", &url, MERGE, &status).code, 403);
+    fixture.server.wait_until("the path is repaired", || {
+        let object = fixture.stored(&format!("root:alice/{LOGICAL_CLUSTER}"));
         (object["metadata"]["annotations"]["kcp.io/path"] == "root:alice").then_some(())
     });
-    rig.assert_unharmed("a workspace that calls itself root");
+    fixture.assert_unharmed("a workspace that calls itself root");
 }

@@ -1,23 +1,23 @@
-//! One object of every built-in resource that a new server has none of.
+//! Sample objects for the built-in resources that are empty on a new server.
 
 use it::Server;
 use serde_json::{Value, json};
 
 const ADMISSION: &str = "apis/admissionregistration.k8s.io/v1";
 
-/// Makes them in `root`. Returns the resources that the server does not take objects of yet.
-pub fn make(server: &Server) -> Vec<String> {
-    let mut refused = Vec::new();
+/// Creates the samples in `root`. Returns the resources that the server doesn't support yet.
+pub fn create(server: &Server) -> Vec<String> {
+    let mut unsupported = Vec::new();
     for (path, mut body) in samples() {
         body["metadata"] = json!({"name": "sample.example.dev"});
-        let made = server.admin("POST", &format!("/clusters/root/{path}"), &body);
+        let created = server.admin("POST", &format!("/clusters/root/{path}"), &body);
         let resource = path.rsplit('/').next().unwrap_or_default().to_owned();
-        match made.code {
-            501 => refused.push(resource),
-            code => assert_eq!(code, 201, "{path}: {}", made.text()),
+        match created.code {
+            501 => unsupported.push(resource),
+            code => assert_eq!(code, 201, "{path}: {}", created.text()),
         }
     }
-    refused
+    unsupported
 }
 
 fn samples() -> Vec<(String, Value)> {
@@ -35,7 +35,7 @@ fn samples() -> Vec<(String, Value)> {
         ("apis/coordination.k8s.io/v1/namespaces/default/leases".into(), json!({})),
         (
             "apis/certificates.k8s.io/v1/certificatesigningrequests".into(),
-            json!({"spec": {"request": request(), "signerName": "example.dev/sample", "usages": ["client auth"]}}),
+            json!({"spec": {"request": certificate_request(), "signerName": "example.dev/sample", "usages": ["client auth"]}}),
         ),
         (admission("mutatingwebhookconfigurations"), json!({})),
         (admission("validatingwebhookconfigurations"), json!({})),
@@ -59,11 +59,11 @@ fn samples() -> Vec<(String, Value)> {
     ]
 }
 
-/// A certificate request: PEM in base64.
-fn request() -> String {
+/// Returns a certificate signing request as base64-encoded PEM.
+fn certificate_request() -> String {
     use base64::Engine as _;
-    let key = rcgen::KeyPair::generate().expect("make a key");
+    let key = rcgen::KeyPair::generate().expect("generate a key");
     let request = rcgen::CertificateParams::default().serialize_request(&key);
-    let pem = request.and_then(|request| request.pem()).expect("make a request");
+    let pem = request.and_then(|request| request.pem()).expect("generate a CSR");
     base64::engine::general_purpose::STANDARD.encode(pem)
 }

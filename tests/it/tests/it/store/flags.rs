@@ -1,38 +1,38 @@
-//! kine's flags and variables, TLS, sockets, and the pages beside gRPC.
+//! Tests the kine-compatible flags, TLS, Unix sockets and the plain HTTP endpoints.
 
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 
 use super::*;
 
-/// What a start that is refused says.
-fn refusal(flags: &[&str]) -> String {
-    let output = Command::new(program()).arg("store").args(flags).output().expect("run the store");
+/// Starts the store with flags that it must reject, and returns its stderr.
+fn startup_error(flags: &[&str]) -> String {
+    let output = Command::new(binary()).arg("store").args(flags).output().expect("run the store");
     assert!(!output.status.success());
     String::from_utf8(output.stderr).expect("text")
 }
 
-fn page(store: &Store, path: &str) -> String {
+fn http_get(store: &Store, path: &str) -> String {
     let url = format!("{}{path}", store.url);
-    let mut answer = ureq::get(&url).call().expect("a page");
-    answer.body_mut().read_to_string().expect("text")
+    let mut response = ureq::get(&url).call().expect("a response");
+    response.body_mut().read_to_string().expect("text")
 }
 
 #[test]
-fn pages() {
+fn serves_health_version_and_metrics() {
     let store = Store::start(&["--emulated-etcd-version=3.6.12"]);
     store.run("put /a 1");
     expect![[r#"
         {"health":"true","reason":""}
         {"etcdserver":"3.6.12","etcdcluster":"3.6.0"}"#]]
-    .assert_eq(&format!("{}\n{}", page(&store, "/health"), page(&store, "/version")));
-    let metrics = page(&store, "/metrics");
+    .assert_eq(&format!("{}\n{}", http_get(&store, "/health"), http_get(&store, "/version")));
+    let metrics = http_get(&store, "/metrics");
     let line = r#"grpc_server_handled_total{grpc_service="etcdserverpb.KV",grpc_method="Put",grpc_code="OK"} 1"#;
     assert!(metrics.contains(line), "{metrics}");
     assert!(metrics.contains("etcd_debugging_mvcc_current_revision 2\n"), "{metrics}");
 }
 
 #[test]
-fn refused() {
+fn rejects_invalid_flags() {
     let all: String = [
         &["--endpoint=mysql://h/d"][..],
         &["--s3-bucket=b"],
@@ -41,35 +41,35 @@ fn refused() {
         &["--endpoint=sqlite:///proc/nope/state.db", "--listen-address=127.0.0.1:0"],
     ]
     .iter()
-    .map(|flags| refusal(flags))
+    .map(|flags| startup_error(flags))
     .collect();
     expect![[r#"
         error: --endpoint=mysql://h/d: this kind of store is not supported; use sqlite://<file> or postgres://...
         error: --s3-bucket=b: it belongs to kine's t4 driver, which is not supported
         error: --server-cert-file=/nope: needs --server-key-file
-        error: read /nope: No such file or directory (os error 2)
-        error: make /proc/nope: No such file or directory (os error 2)
+        error: cannot read /nope: No such file or directory (os error 2)
+        error: cannot create /proc/nope: No such file or directory (os error 2)
     "#]].assert_eq(&all);
 }
 
 #[test]
-fn a_unix_socket() {
-    let folder = tempfile::tempdir().expect("make a folder");
-    let socket = format!("--listen-address=unix://{}", folder.path().join("kine.sock").display());
+fn listens_on_a_unix_socket() {
+    let dir = tempfile::tempdir().expect("create a directory");
+    let socket = format!("--listen-address=unix://{}", dir.path().join("kine.sock").display());
     let store = Store::start(&[&socket]);
     assert!(store.url.starts_with("unix:///"), "{}", store.url);
     assert_eq!(store.run("put /a 1"), "OK\n");
     assert_eq!(store.run("get /a --print-value-only"), "1\n");
 }
 
-/// With a trusted CA only its clients are served.
+/// With `--trusted-ca-file`, clients need a certificate signed by that CA.
 #[test]
 fn mutual_tls() {
-    let folder = tempfile::tempdir().expect("make a folder");
-    let path = |name: &str| folder.path().join(name).display().to_string();
+    let dir = tempfile::tempdir().expect("create a directory");
+    let path = |name: &str| dir.path().join(name).display().to_string();
     let write = |name: &str, text: &str| std::fs::write(path(name), text).expect("write a file");
     let key = |name: &str| {
-        let key = KeyPair::generate().expect("make a key");
+        let key = KeyPair::generate().expect("generate a key");
         write(name, &key.serialize_pem());
         key
     };
@@ -97,12 +97,19 @@ fn mutual_tls() {
 
     let store =
         Store::start(&[&cert_flag, &key_flag, &format!("--trusted-ca-file={}", path("ca.crt"))]);
-    let refused = store.run(&anonymous);
-    assert!(refused.contains("a client certificate of the trusted CA is needed"), "{refused}");
-    // One of the CA, and not made for clients.
+    let rejected = store.run(&anonymous);
+    assert!(
+        rejected.contains("a client certificate signed by the trusted CA is required"),
+        "{rejected}"
+    );
+    // This certificate is signed by the CA, but isn't valid for client authentication.
     let wrong = format!("{anonymous} --cert={} --key={}", path("server.crt"), path("server.key"));
-    let refused = store.run(&wrong);
-    assert!(refused.contains("a client certificate of the trusted CA is needed"), "{refused}");
-    let known = format!("{anonymous} --cert={} --key={}", path("client.crt"), path("client.key"));
-    assert_eq!(store.run(&known), "OK\n");
+    let rejected = store.run(&wrong);
+    assert!(
+        rejected.contains("a client certificate signed by the trusted CA is required"),
+        "{rejected}"
+    );
+    let authenticated =
+        format!("{anonymous} --cert={} --key={}", path("client.crt"), path("client.key"));
+    assert_eq!(store.run(&authenticated), "OK\n");
 }

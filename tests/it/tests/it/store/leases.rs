@@ -1,38 +1,39 @@
-//! Leases as etcd's own client uses them, and what it builds on them: locks and elections.
+//! Tests leases, and the locks and elections that etcd's client builds on them.
 
 use std::time::{Duration, Instant};
 
 use super::*;
 
 impl Store {
-    /// A new lease's id, as etcdctl names it.
+    /// Grants a lease and returns its id in hex.
     pub(super) fn grant(&self, secs: u32) -> String {
-        let said = self.run(&format!("lease grant {secs}"));
-        let id = said.strip_prefix("lease ").and_then(|rest| rest.split(' ').next());
-        let id = id.unwrap_or_else(|| panic!("{said}"));
-        assert_eq!(said, format!("lease {id} granted with TTL({secs}s)\n"));
+        let output = self.run(&format!("lease grant {secs}"));
+        let id = output.strip_prefix("lease ").and_then(|rest| rest.split(' ').next());
+        let id = id.unwrap_or_else(|| panic!("{output}"));
+        assert_eq!(output, format!("lease {id} granted with TTL({secs}s)\n"));
         id.to_owned()
     }
 
-    /// What commands print, with `ID` in the place of the lease.
-    fn of_lease(&self, id: &str, commands: &[&str], expect: Expect) {
+    /// Like [`Self::check_transcript`], with `ID` as a placeholder for the lease id in commands and
+    /// output.
+    fn check_lease_transcript(&self, id: &str, commands: &[&str], expect: Expect) {
         let decimal = i64::from_str_radix(id, 16).expect("an id").to_string();
-        let one = |command: &&str| {
-            let said = self.run(&command.replace("ID", id));
-            let said = said.replace(&decimal, "DECIMAL").replace(id, "ID");
-            // What is left depends on when it is asked.
-            let said = said.replace("remaining(3599s)", "remaining(3600s)");
-            format!("$ {command}\n{said}")
+        let run_command = |command: &&str| {
+            let output = self.run(&command.replace("ID", id));
+            let output = output.replace(&decimal, "DECIMAL").replace(id, "ID");
+            // The remaining time depends on timing.
+            let output = output.replace("remaining(3599s)", "remaining(3600s)");
+            format!("$ {command}\n{output}")
         };
-        expect.assert_eq(&commands.iter().map(one).collect::<String>());
+        expect.assert_eq(&commands.iter().map(run_command).collect::<String>());
     }
 }
 
 #[test]
-fn leases_are_granted_kept_and_revoked() {
+fn leases_are_granted_renewed_and_revoked() {
     let store = Store::start(&[]);
     let id = store.grant(3600);
-    store.of_lease(
+    store.check_lease_transcript(
         &id,
         &[
             "put /l/a x --lease=ID",
@@ -106,26 +107,29 @@ fn leases_are_granted_kept_and_revoked() {
 }
 
 #[test]
-fn a_lease_that_nobody_keeps_ends_with_its_keys() {
+fn expired_lease_deletes_its_keys() {
     let store = Store::start(&[]);
-    let (kept, left) = (store.grant(3), store.grant(3));
-    for (key, lease) in [("/kept", &kept), ("/left/a", &left), ("/left/b", &left)] {
+    let (renewed, abandoned) = (store.grant(3), store.grant(3));
+    for (key, lease) in [("/kept", &renewed), ("/left/a", &abandoned), ("/left/b", &abandoned)] {
         assert_eq!(store.run(&format!("put {key} x --lease={lease}")), "OK\n");
     }
-    let mut keeper = store.etcdctl();
-    keeper.args(["lease", "keep-alive", &kept]);
-    let keeper = Follower::start(keeper);
+    let mut keep_alive = store.etcdctl();
+    keep_alive.args(["lease", "keep-alive", &renewed]);
+    let keep_alive = BackgroundProcess::start(keep_alive);
     let start = Instant::now();
     while !store.run("get /left/ --prefix").is_empty() {
-        assert!(start.elapsed() < Duration::from_secs(20), "the lease ends");
+        assert!(start.elapsed() < Duration::from_secs(20), "the abandoned lease did not expire");
         std::thread::sleep(Duration::from_millis(100));
     }
-    assert!(start.elapsed() > Duration::from_secs(1), "not before its time");
+    assert!(start.elapsed() > Duration::from_secs(1), "the lease expired too early");
     std::thread::sleep(Duration::from_secs(4));
     assert_eq!(store.run("get /kept --print-value-only"), "x\n");
-    drop(keeper);
+    drop(keep_alive);
     while !store.run("get /kept").is_empty() {
-        assert!(start.elapsed() < Duration::from_secs(60), "it is kept no longer");
+        assert!(
+            start.elapsed() < Duration::from_secs(60),
+            "the lease did not expire after renewals stopped"
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
     assert_eq!(store.run("lease list"), "found 0 leases\n");
@@ -134,18 +138,18 @@ fn a_lease_that_nobody_keeps_ends_with_its_keys() {
 #[test]
 fn locks_and_elections_work() {
     let store = Store::start(&[]);
-    let said = store.run("lock /lock true");
-    assert_eq!(said, "", "the command ran and the lock was given back");
+    let output = store.run("lock /lock true");
+    assert_eq!(output, "", "the command should run and release the lock");
     let mut first = store.etcdctl();
     first.args(["elect", "/chair", "one"]);
-    let mut first = Follower::start(first);
-    let won = first.lines(2);
+    let mut first = BackgroundProcess::start(first);
+    let won = first.read_lines(2);
     assert!(won.starts_with("/chair/") && won.ends_with("one\n"), "{won}");
     let mut second = store.etcdctl();
     second.args(["elect", "/chair", "two"]);
-    let mut second = Follower::start(second);
-    // It gives up its lease when it is told to end.
+    let mut second = BackgroundProcess::start(second);
+    // etcdctl gives up the leadership on SIGTERM.
     first.terminate();
-    let won = second.lines(2);
+    let won = second.read_lines(2);
     assert!(won.starts_with("/chair/") && won.ends_with("two\n"), "{won}");
 }

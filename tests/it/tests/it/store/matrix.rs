@@ -1,17 +1,17 @@
-//! The table of `docs/guide/store.md` is true: every method that it says is not served answers
-//! `Unimplemented`, and every method that it says is served is named by a test of this folder.
+//! Verifies the table of supported methods in `docs/guide/store.md`. Unsupported methods must
+//! return `Unimplemented`, and supported ones must appear in a store test.
 
 use super::*;
 
 const GUIDE: &str = include_str!("../../../../../docs/guide/store.md");
-const SERVED_BY_TESTS: &str = concat!(
+const TEST_SOURCES: &str = concat!(
     include_str!("../store.rs"),
     include_str!("flags.rs"),
     include_str!("leases.rs"),
     include_str!("watch.rs"),
 );
 
-/// etcdctl's command for a method.
+/// The etcdctl command that calls each gRPC method.
 const COMMANDS: &[(&str, &str)] = &[
     ("Range", "get "),
     ("Put", "put "),
@@ -42,10 +42,10 @@ const COMMANDS: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn the_guide_says_what_is_so() {
+fn guide_lists_the_supported_methods() {
     let store = Store::start(&[]);
     let rows = GUIDE.lines().filter(|line| line.starts_with("| `"));
-    let (mut n_served, mut n_not) = (0, 0);
+    let (mut n_served, mut n_unsupported) = (0, 0);
     for row in rows {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let (methods, served) = (cells[1], cells[2]);
@@ -54,20 +54,23 @@ fn the_guide_says_what_is_so() {
                 continue;
             };
             if served == "no" {
-                let said = store.run(command);
+                let output = store.run(command);
                 assert!(
-                    said.contains("Unimplemented") || said.contains("is not served"),
-                    "{method}: {said}"
+                    output.contains("Unimplemented") || output.contains("is not served"),
+                    "{method}: {output}"
                 );
-                n_not += 1;
+                n_unsupported += 1;
             } else {
                 assert!(
-                    SERVED_BY_TESTS.contains(command.trim_end_matches('5')),
-                    "no test of {method}"
+                    TEST_SOURCES.contains(command.trim_end_matches('5')),
+                    "no test covers {method}"
                 );
                 n_served += 1;
             }
         }
     }
-    assert!(n_served >= 10 && n_not >= 10, "{n_served} served, {n_not} not");
+    assert!(
+        n_served >= 10 && n_unsupported >= 10,
+        "{n_served} supported, {n_unsupported} unsupported"
+    );
 }

@@ -1,4 +1,4 @@
-//! The store is the file: what was acknowledged is there after a restart, and kine's rows are kept.
+//! Tests that acknowledged writes, leases and history survive a restart.
 
 use super::*;
 
@@ -15,9 +15,12 @@ fn a_restart_keeps_everything() {
     let store = Store::start_in(store.stop(), &[]);
     assert_eq!(store.run("get / --prefix -w json"), before);
     assert_eq!(store.run("endpoint hashkv").replace(store.address(), ""), hash);
-    let kept = store.run(&format!("lease timetolive {lease} --keys"));
-    assert!(kept.contains("granted with TTL(3600s)") && kept.contains("[/l]"), "{kept}");
-    // History too.
+    let lease_info = store.run(&format!("lease timetolive {lease} --keys"));
+    assert!(
+        lease_info.contains("granted with TTL(3600s)") && lease_info.contains("[/l]"),
+        "{lease_info}"
+    );
+    // The history is preserved too.
     let mut watch = store.etcdctl();
     watch.args(["watch", "/", "--prefix", "--rev=2"]);
     expect![[r#"
@@ -37,7 +40,7 @@ fn a_restart_keeps_everything() {
         /l
         x
     "#]]
-    .assert_eq(&Follower::start(watch).lines(15));
+    .assert_eq(&BackgroundProcess::start(watch).read_lines(15));
 }
 
 #[test]
@@ -48,8 +51,9 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
         assert_eq!(store.run(&format!("put {key} {round}")), "OK\n");
         store.child.kill().expect("kill");
         store.child.wait().expect("wait");
-        let folder = std::mem::replace(&mut store.folder, tempfile::tempdir().expect("a folder"));
-        store = Store::start_in(folder, &[]);
+        let dir =
+            std::mem::replace(&mut store.dir, tempfile::tempdir().expect("create a directory"));
+        store = Store::start_in(dir, &[]);
         assert_eq!(store.run(&format!("get {key} --print-value-only")), format!("{round}\n"));
     }
 }

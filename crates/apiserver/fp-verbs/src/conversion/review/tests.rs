@@ -1,4 +1,4 @@
-//! Answers of webhooks, as text.
+//! Tests for ConversionReview requests and responses.
 
 use expect_test::{Expect, expect};
 
@@ -21,24 +21,24 @@ fn lamp() -> Object {
 }
 
 #[test]
-fn what_is_asked() {
-    let asked = review("v1beta1").request(&[lamp()]);
+fn builds_request() {
+    let request = review("v1beta1").request(&[lamp()]);
     expect![[r#"{"apiVersion":"apiextensions.k8s.io/v1beta1","kind":"ConversionReview","request":{"desiredAPIVersion":"home.example.dev/v2","objects":[{"apiVersion":"home.example.dev/v1","kind":"Lamp","metadata":{"generation":3,"labels":{"a":"b"},"name":"desk","uid":"x"},"spec":{"watts":40}}],"uid":"u1"}}"#]]
-        .assert_eq(&asked.to_string());
+        .assert_eq(&request.to_string());
 }
 
-/// Which objects an answer holds, or why it is none.
-fn answer(version: &'static str, code: u16, body: &str) -> String {
-    match review(version).answer(code, body.as_bytes()) {
+/// Returns the objects in a response, or the error, as text.
+fn parse(version: &'static str, code: u16, body: &str) -> String {
+    match review(version).parse_response(code, body.as_bytes()) {
         Ok(objects) => Value::Array(objects).to_string(),
         Err(why) => why,
     }
 }
 
 #[test]
-fn answers() {
+fn parses_responses() {
     let good = r#"{"apiVersion":"apiextensions.k8s.io/v1","kind":"ConversionReview","response":{"uid":"u1","result":{"status":"Success"},"convertedObjects":[{"a":1}]}}"#;
-    let of_beta = good.replace("io/v1", "io/v1beta1");
+    let beta = good.replace("io/v1", "io/v1beta1");
     let message = good.replace(r#""status":"Success""#, r#""message":"no lamps today""#);
     for (version, code, body, want) in [
         ("v1", 200, good, r#"[{"a":1}]"#),
@@ -47,7 +47,7 @@ fn answers() {
         (
             "v1",
             200,
-            &of_beta,
+            &beta,
             "expected webhook response of apiextensions.k8s.io/v1, Kind=ConversionReview, got apiextensions.k8s.io/v1beta1, Kind=ConversionReview",
         ),
         (
@@ -73,16 +73,16 @@ fn answers() {
         ),
         ("v1", 403, r#"{"kind":"Status","apiVersion":"v1","message":"not you"}"#, "not you"),
     ] {
-        assert_eq!(answer(version, code, body), want, "{version} {code} {body}");
+        assert_eq!(parse(version, code, body), want, "{version} {code} {body}");
     }
 }
 
-/// What becomes of the lamp when it comes back changed.
+/// Checks the result when the webhook returns the lamp with `change` applied.
 fn check(change: impl FnOnce(&mut Value), want: Expect) {
-    let mut back = Value::Object(lamp());
-    back["apiVersion"] = "home.example.dev/v2".into();
-    change(&mut back);
-    let got = match review("v1").accept(vec![lamp()], vec![back]) {
+    let mut returned = Value::Object(lamp());
+    returned["apiVersion"] = "home.example.dev/v2".into();
+    change(&mut returned);
+    let got = match review("v1").validate_objects(vec![lamp()], vec![returned]) {
         Ok(objects) => Value::Object(objects[0].clone()).to_string(),
         Err(why) => why,
     };
@@ -90,7 +90,7 @@ fn check(change: impl FnOnce(&mut Value), want: Expect) {
 }
 
 #[test]
-fn what_may_come_back() {
+fn validates_converted_objects() {
     check(
         |lamp| {
             lamp["metadata"] =
@@ -139,8 +139,8 @@ fn what_may_come_back() {
     );
     check(
         |lamp| *lamp = json!("text"),
-        expect!["returned invalid object at index 0: it is no object"],
+        expect!["returned invalid object at index 0: not an object"],
     );
-    let none = review("v1").accept(vec![lamp()], Vec::new());
+    let none = review("v1").validate_objects(vec![lamp()], Vec::new());
     assert_eq!(none, Err("returned 0 objects, expected 1".to_owned()));
 }

@@ -1,4 +1,4 @@
-//! The metrics of fairness, named after those of Kubernetes' priority and fairness.
+//! Fairness metrics, named after Kubernetes' API Priority and Fairness metrics.
 
 use std::sync::LazyLock;
 
@@ -12,7 +12,7 @@ pub const TIMED_OUT: &str = "time-out";
 
 pub static REJECTED: LazyLock<IntCounterVec> = LazyLock::new(|| {
     let name = "apiserver_flowcontrol_rejected_requests_total";
-    register_int_counter_vec!(name, "Requests that got no seat.", &["reason"])
+    register_int_counter_vec!(name, "Requests rejected because no seat was available.", &["reason"])
         .expect("a valid metric")
 });
 pub static PACED: LazyLock<Counter> = LazyLock::new(|| {
@@ -22,9 +22,9 @@ pub static PACED: LazyLock<Counter> = LazyLock::new(|| {
 });
 static IN_QUEUE: LazyLock<IntGauge> = LazyLock::new(|| {
     let name = "apiserver_flowcontrol_current_inqueue_requests";
-    register_int_gauge!(name, "Requests that wait for a seat.").expect("a valid metric")
+    register_int_gauge!(name, "Requests waiting for a seat.").expect("a valid metric")
 });
-static WAITED: LazyLock<Histogram> = LazyLock::new(|| {
+static WAIT_DURATION: LazyLock<Histogram> = LazyLock::new(|| {
     let name = "apiserver_flowcontrol_request_wait_duration_seconds";
     register_histogram!(name, "How long queued requests waited.").expect("a valid metric")
 });
@@ -36,22 +36,22 @@ pub fn register() {
     }
     LazyLock::force(&PACED);
     LazyLock::force(&IN_QUEUE);
-    LazyLock::force(&WAITED);
+    LazyLock::force(&WAIT_DURATION);
 }
 
 /// Counts a request as waiting until this is dropped.
-pub struct Waiting {
+pub struct QueuedGuard {
     _timer: HistogramTimer,
 }
 
-impl Waiting {
+impl QueuedGuard {
     pub fn begin() -> Self {
         IN_QUEUE.inc();
-        Self { _timer: WAITED.start_timer() }
+        Self { _timer: WAIT_DURATION.start_timer() }
     }
 }
 
-impl Drop for Waiting {
+impl Drop for QueuedGuard {
     fn drop(&mut self) {
         IN_QUEUE.dec();
     }

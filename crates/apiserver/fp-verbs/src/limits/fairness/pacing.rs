@@ -29,16 +29,17 @@ const MILLI: Nanos = 1_000_000;
 const BURST: Nanos = 200 * MILLI;
 /// How long after its last request a quiet account counts as active.
 const QUIET_FOR: Nanos = 2_000 * MILLI;
-/// The work that goes with a poll but is not measured: TLS, HTTP framing, the store's threads.
+/// The estimated unmeasured cost of a poll: TLS, HTTP framing and the store's threads.
 const POLL_OVERHEAD: Nanos = 15_000;
-/// The most that one poll is charged. Polls are timed by the clock, and the machine may have stalled.
+/// The maximum charge for one poll. Polls are measured in wall-clock time, which includes any
+/// stalls of the machine.
 const POLL_MAX: Nanos = 50 * MILLI;
 /// The longest delay, so that cancelled requests cannot pile up debt.
 const DELAY_MAX: Nanos = 4_000 * MILLI;
 
 static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// What all flows, or all users, have in common.
+/// The state shared by all flow budgets or by all user budgets.
 pub(super) struct Rate {
     /// How many cores each account may keep busy.
     cores: f64,
@@ -63,9 +64,9 @@ struct State {
 /// Measures the units of one request, and delays them if they exceed a budget.
 pub struct Pacer {
     meter: Meter,
-    /// Those of the flow and the user.
+    /// The budgets of the flow and the user.
     budgets: Option<[Arc<Budget>; 2]>,
-    /// What the current unit has reserved so far.
+    /// The amount that the current unit has reserved from each budget.
     reserved: [Option<Nanos>; 2],
     /// The time that the current unit has taken.
     used: Nanos,
@@ -73,18 +74,18 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// A pacer that only measures.
+    /// Creates a pacer that measures time but never delays.
     pub fn unlimited(meter: Meter) -> Self {
         Self { meter, budgets: None, reserved: [None; 2], used: 0, delay: None }
     }
 
-    pub(super) fn limit(&mut self, budgets: [Arc<Budget>; 2]) {
+    pub(super) fn set_budgets(&mut self, budgets: [Arc<Budget>; 2]) {
         self.budgets = Some(budgets);
     }
 
-    /// If the flow or the user is quiet, busy ones are paced for a while.
-    pub(super) fn note_request(&self, at: Instant) {
-        self.budgets.iter().flatten().for_each(|budget| budget.note_request(since_epoch(at)));
+    /// Records a request. If its flow or user is quiet, busy ones are paced for a while.
+    pub(super) fn record_request(&self, at: Instant) {
+        self.budgets.iter().flatten().for_each(|budget| budget.record_request(since_epoch(at)));
     }
 
     /// Waits until the budgets cover the next unit of work.
@@ -107,10 +108,10 @@ impl Pacer {
 
     /// Charges the time of one poll. The unit ends when the poll is ready.
     pub fn poll_measured<T>(&mut self, poll: impl FnOnce() -> Poll<T>) -> Poll<T> {
-        let began = Instant::now();
+        let started = Instant::now();
         let polled = poll();
         self.used +=
-            (self.meter.add_since(began).as_nanos() as Nanos).min(POLL_MAX) + POLL_OVERHEAD;
+            (self.meter.add_since(started).as_nanos() as Nanos).min(POLL_MAX) + POLL_OVERHEAD;
         // A watch whose selector matches nothing works without ever finishing a frame.
         if polled.is_ready() || self.used > POLL_MAX {
             self.settle(polled.is_pending());
@@ -125,8 +126,8 @@ impl Pacer {
         }
     }
 
-    /// Reserves from the budgets in turn, until one asks for a delay. The flow's comes first, so its
-    /// backlog does not hold up the user's other flows.
+    /// Reserves from each budget in order until one requires a delay. The flow's budget comes
+    /// first, so that its backlog does not hold up the user's other flows.
     fn reserve(&mut self) -> Option<Duration> {
         let budgets = self.budgets.iter().flatten().zip(&mut self.reserved);
         for (budget, reserved) in budgets.filter(|(_, reserved)| reserved.is_none()) {
@@ -143,7 +144,7 @@ impl Pacer {
 }
 
 impl Drop for Pacer {
-    /// A cancelled request pays for what it has done.
+    /// Charges a cancelled request for the work it has done.
     fn drop(&mut self) {
         if self.used > 0 {
             self.settle(false);
@@ -162,13 +163,13 @@ impl Budget {
         Arc::new(Self { key, rate, state: Mutex::new(State { spent_until: -BURST, mean_cost: 0 }) })
     }
 
-    /// Whether a request still uses the budget, or it has not filled up again.
+    /// Returns whether a request is still using the budget or it has not fully refilled.
     pub(super) fn is_in_use(self: &Arc<Self>) -> bool {
         Arc::strong_count(self) > 1
             || self.state.lock().spent_until > since_epoch(Instant::now()) - BURST
     }
 
-    fn note_request(&self, now: Nanos) {
+    fn record_request(&self, now: Nanos) {
         if self.state.lock().spent_until < now - BURST / 2 {
             self.rate.quiet_key.store(self.key, Relaxed);
             self.rate.quiet_until.store(now + QUIET_FOR, Relaxed);
@@ -187,8 +188,8 @@ impl Budget {
         (state.mean_cost, start - now)
     }
 
-    fn settle(&self, reserved: Nanos, took: Nanos) {
-        let cost = (took as f64 / self.rate.cores) as Nanos;
+    fn settle(&self, reserved: Nanos, elapsed: Nanos) {
+        let cost = (elapsed as f64 / self.rate.cores) as Nanos;
         let state = &mut *self.state.lock();
         state.spent_until += cost - reserved;
         state.mean_cost += (cost - state.mean_cost) / 32;
@@ -205,14 +206,14 @@ mod tests {
 
     /// Runs units of 1 ms for ten seconds with a budget of a quarter of a core. Returns the
     /// percentage of the time that they got.
-    fn share(has_quiet_neighbour: bool) -> i64 {
+    fn cpu_percent(has_quiet_neighbour: bool) -> i64 {
         let rate = Rate::new(0.25);
         let (busy, quiet) = (Budget::new(1, rate.clone()), Budget::new(2, rate));
         let (mut now, mut n_units) = (0, 0);
         while now < 10_000 * MILLI {
-            busy.note_request(now);
+            busy.record_request(now);
             if has_quiet_neighbour && n_units % 100 == 0 {
-                quiet.note_request(now);
+                quiet.record_request(now);
                 assert!(quiet.reserve(now).1 <= 0, "the quiet flow was delayed");
             }
             let (reserved, delay) = busy.reserve(now);
@@ -225,6 +226,6 @@ mod tests {
 
     #[test]
     fn a_busy_flow_is_only_slowed_down_for_a_quiet_one() {
-        assert_eq!((share(false), share(true)), (100, 25));
+        assert_eq!((cpu_percent(false), cpu_percent(true)), (100, 25));
     }
 }

@@ -1,7 +1,7 @@
-//! Keeps long work from delaying other requests.
+//! Keeps CPU-heavy requests from delaying other requests.
 //!
-//! A step is what a request does between two waits. It is expected to take long if the request is
-//! large, or if a recent step of the same user did.
+//! A step is a single poll of a request's future. We expect it to be long if the request is large,
+//! or if the same user recently had a long step.
 
 use std::future::poll_fn;
 use std::hash::{BuildHasher, RandomState};
@@ -15,114 +15,119 @@ use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
 
-use crate::limits::pool::part_of_cores;
+use crate::limits::pool::fraction_of_cores;
 
-/// A request that holds this much works in steps that may take long.
+/// The steps of a request that has reserved this much memory are expected to be long.
 pub(super) const LONG_WORK_BYTES: usize = 512 << 10;
 /// A step that uses more CPU time than this is long.
 pub(super) const LONG_STEP: Duration = Duration::from_millis(8);
-/// After a step that took longer by the clock, every step is measured, after others a sample.
+/// After a step that exceeds this wall-clock time, we measure the CPU time of every step. After a
+/// moderately slow step, we only measure a sample.
 const SUSPICIOUS_STEP: Duration = Duration::from_millis(40);
 /// How long a long step waits for long steps of other users.
-const TURN_WAIT: Duration = Duration::from_secs(1);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// After a long step, more are expected from the same user for this long.
 const LONG_STEPS_EXPECTED: Duration = Duration::from_secs(10);
 
-/// How long the steps of one user's requests take.
-pub(super) struct StepTimes {
-    /// How many long steps run at once.
+/// Predicts the duration of a user's steps and limits the long ones.
+pub(super) struct StepScheduler {
+    /// Limits the number of this user's concurrent long steps.
     long: Semaphore,
-    latest: Mutex<Option<Latest>>,
+    latest: Mutex<Option<SlowStep>>,
 }
 
-/// The latest step that took long by the clock.
-struct Latest {
+/// The most recent step whose wall-clock time exceeded [`LONG_STEP`].
+struct SlowStep {
     ended: Instant,
-    took: Duration,
-    /// Whether it also used much CPU time.
+    elapsed: Duration,
+    /// Whether its CPU time also exceeded [`LONG_STEP`].
     is_long: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Expected {
+enum Prediction {
     Short,
-    /// A step took long, but perhaps only because the machine is busy: the next one is measured.
+    /// A step was slow, but perhaps only because the machine is busy. The next step's CPU time is
+    /// measured.
     Unclear,
     Long,
 }
 
-impl Default for StepTimes {
+impl Default for StepScheduler {
     fn default() -> Self {
-        Self { long: Semaphore::new(part_of_cores(4)), latest: Mutex::default() }
+        Self { long: Semaphore::new(fraction_of_cores(4)), latest: Mutex::default() }
     }
 }
 
-impl StepTimes {
-    fn expected(&self) -> Expected {
+impl StepScheduler {
+    fn predict(&self) -> Prediction {
         match &*self.latest.lock() {
             Some(latest) if latest.ended.elapsed() < LONG_STEPS_EXPECTED => match latest.is_long {
-                true => Expected::Long,
-                false if latest.took > SUSPICIOUS_STEP || is_in_sample() => Expected::Unclear,
-                false => Expected::Short,
+                true => Prediction::Long,
+                false if latest.elapsed > SUSPICIOUS_STEP || is_in_sample() => Prediction::Unclear,
+                false => Prediction::Short,
             },
-            _ => Expected::Short,
+            _ => Prediction::Short,
         }
     }
 
-    fn note(&self, took: Duration, is_long: bool) {
-        if is_long || self.expected() != Expected::Long {
-            *self.latest.lock() = Some(Latest { ended: Instant::now(), took, is_long });
+    fn record_slow_step(&self, elapsed: Duration, is_long: bool) {
+        if is_long || self.predict() != Prediction::Long {
+            *self.latest.lock() = Some(SlowStep { ended: Instant::now(), elapsed, is_long });
         }
     }
 
-    /// Whether the next step of a request that holds this much memory may take long.
-    pub(super) fn works_long(&self, held_bytes: usize) -> bool {
-        self.expected_of(held_bytes) == Expected::Long
+    /// Returns whether the next step of a request with this much reserved memory is expected to be
+    /// long.
+    pub(super) fn expects_long_step(&self, held_bytes: usize) -> bool {
+        self.predict_for(held_bytes) == Prediction::Long
     }
 
-    fn expected_of(&self, held_bytes: usize) -> Expected {
-        if held_bytes >= LONG_WORK_BYTES { Expected::Long } else { self.expected() }
+    fn predict_for(&self, held_bytes: usize) -> Prediction {
+        if held_bytes >= LONG_WORK_BYTES { Prediction::Long } else { self.predict() }
     }
 
-    /// Runs `work` step by step. Long steps of all users take turns through `long_steps`.
-    pub(super) async fn work<T>(
+    /// Runs `work` step by step. `long_steps` limits the concurrent long steps across all users.
+    pub(super) async fn run_steps<T>(
         &self,
         long_steps: &Semaphore,
         held_bytes: impl Fn() -> usize,
         mut work: Pin<&mut impl Future<Output = T>>,
     ) -> T {
         loop {
-            let expected = self.expected_of(held_bytes());
-            let turn = match expected {
-                Expected::Long => {
-                    let of_user = self.long.acquire().await;
-                    // Some work has no budget.
-                    Some((of_user, timeout(TURN_WAIT, long_steps.acquire()).await))
+            let prediction = self.predict_for(held_bytes());
+            let permits = match prediction {
+                Prediction::Long => {
+                    let user_permit = self.long.acquire().await;
+                    // Other users' steps are not all bounded in time, so proceed anyway after a
+                    // timeout.
+                    Some((user_permit, timeout(PERMIT_TIMEOUT, long_steps.acquire()).await))
                 }
-                Expected::Short | Expected::Unclear => None,
+                Prediction::Short | Prediction::Unclear => None,
             };
-            let began = Instant::now();
+            let started = Instant::now();
             // Reading the CPU time is a system call, too slow for each step of every request.
-            let used = (expected != Expected::Short).then(cpu_time);
+            let cpu_start = (prediction != Prediction::Short).then(cpu_time);
             let step = poll_fn(|cx| {
-                Poll::Ready(match turn {
-                    Some(_) => apart(|| work.as_mut().poll(cx)),
+                Poll::Ready(match permits {
+                    Some(_) => run_blocking(|| work.as_mut().poll(cx)),
                     None => work.as_mut().poll(cx),
                 })
             });
             let step = step.await;
-            drop(turn);
-            let took = began.elapsed();
-            if took > LONG_STEP {
-                self.note(
-                    took,
-                    used.is_some_and(|used| cpu_time().saturating_sub(used) > LONG_STEP),
+            drop(permits);
+            let elapsed = started.elapsed();
+            if elapsed > LONG_STEP {
+                self.record_slow_step(
+                    elapsed,
+                    cpu_start
+                        .is_some_and(|cpu_start| cpu_time().saturating_sub(cpu_start) > LONG_STEP),
                 );
             }
-            if let Poll::Ready(done) = step {
-                return done;
+            if let Poll::Ready(output) = step {
+                return output;
             }
-            woken().await;
+            wait_for_wakeup().await;
         }
     }
 }
@@ -133,14 +138,14 @@ fn is_in_sample() -> bool {
     RandomState::new().hash_one(0).is_multiple_of(8)
 }
 
-/// The CPU time of the current thread.
+/// Returns the CPU time of the current thread.
 pub(super) fn cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
 }
 
-/// Runs long work while another thread takes over the other tasks of this one.
-fn apart<T>(work: impl FnOnce() -> T) -> T {
+/// Runs blocking work after handing this thread's other tasks to another thread.
+fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => work(),
         _ => block_in_place(work),
@@ -148,7 +153,7 @@ fn apart<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Waits until something wakes the task.
-async fn woken() {
+async fn wait_for_wakeup() {
     let mut slept = false;
     poll_fn(|_| match std::mem::replace(&mut slept, true) {
         true => Poll::Ready(()),

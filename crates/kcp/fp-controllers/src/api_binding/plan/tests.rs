@@ -1,4 +1,4 @@
-//! A binding's way to Bound, and what stands in it.
+//! Tests how a binding reaches the phase `Bound`, and what can block it.
 
 use fp_base::ClusterName;
 use fp_kcp::names;
@@ -44,43 +44,43 @@ fn binding() -> Object {
     }))
 }
 
-struct World {
+struct Fixture {
     export: Option<Object>,
-    exported: Vec<Exported>,
+    exported: Vec<ExportedResource>,
     locks: &'static str,
-    others: conflict::Others,
+    others: conflict::ExistingDefinitions,
 }
 
-fn world(crd: Option<Object>) -> World {
-    let exported = Exported {
+fn fixture(crd: Option<Object>) -> Fixture {
+    let exported = ExportedResource {
         schema_name: "v1.lamps.home.example.dev".into(),
         is_crd: true,
         schema: Some(Arc::new(schema())),
         crd: crd.map(Arc::new),
     };
-    World {
+    Fixture {
         export: Some(object(json!({"status": {"identityHash": "id"}}))),
         exported: vec![exported],
         locks: "{}",
-        others: conflict::Others::default(),
+        others: conflict::ExistingDefinitions::default(),
     }
 }
 
-/// The writes of a pass; the binding's phase, conditions and bound resources after it.
-fn check(world: &World, want: &str) -> Object {
+/// Checks the planned writes and the resulting phase and conditions. Returns the updated binding.
+fn check(fixture: &Fixture, want: &str) -> Object {
     let (cluster, provider) =
-        (ClusterName::root(), ClusterName::parse("provider").expect("a name"));
+        (ClusterName::root(), ClusterName::parse("provider").expect("valid cluster name"));
     let logical_cluster = object(
-        json!({"metadata": {"name": "cluster", "annotations": {names::RESOURCE_BINDINGS: world.locks}}}),
+        json!({"metadata": {"name": "cluster", "annotations": {names::RESOURCE_BINDINGS: fixture.locks}}}),
     );
     let binding = binding();
     let bindings = [Binding {
         object: &binding,
-        export: world.export.as_ref().map(|e| (&provider, e)),
-        exported: &world.exported,
-        others: &world.others,
+        export: fixture.export.as_ref().map(|e| (&provider, e)),
+        exported: &fixture.exported,
+        others: &fixture.others,
     }];
-    let snapshot = Snapshot {
+    let snapshot = ApiBindingSnapshot {
         cluster: &cluster,
         logical_cluster: Some(&logical_cluster),
         bindings: &bindings,
@@ -92,21 +92,21 @@ fn check(world: &World, want: &str) -> Object {
         Action::Update { object, .. } => Some(object.clone()),
         _ => None,
     });
-    let new = new.expect("a new binding says something");
-    let told: Vec<String> = conditions::list(&new)
+    let new = new.expect("a new binding is always updated");
+    let actual: Vec<String> = conditions::list(&new)
         .iter()
         .filter(|c| c.status != "True")
         .map(|c| format!("{} {}: {}", c.kind, c.reason, c.message))
         .collect();
     let phase = new.text(&["status", "phase"]).unwrap_or("");
-    assert_eq!(format!("{}{phase}\n{}", describe(&plan), told.join("\n")).trim_end(), want);
+    assert_eq!(format!("{}{phase}\n{}", describe(&plan), actual.join("\n")).trim_end(), want);
     new
 }
 
 #[test]
-fn bound_at_once_when_the_crd_is_there() {
+fn binds_immediately_if_crd_is_established() {
     let new = check(
-        &world(Some(crd(true))),
+        &fixture(Some(crd(true))),
         "update main logicalclusters root|cluster\nupdate status apibindings root|lamps\nBound",
     );
     assert_eq!(
@@ -120,22 +120,22 @@ fn bound_at_once_when_the_crd_is_there() {
 }
 
 #[test]
-fn the_crd_is_made_and_waited_for() {
-    let waits = "Ready WaitingForEstablished: Waiting for API(s) to be established: v1.lamps.home.example.dev\n\
+fn creates_crd_and_waits_for_it() {
+    let waiting = "Ready WaitingForEstablished: Waiting for API(s) to be established: v1.lamps.home.example.dev\n\
                  BindingUpToDate WaitingForEstablished: Waiting for API(s) to be established: v1.lamps.home.example.dev\n\
                  InitialBindingCompleted WaitingForEstablished: Waiting for API(s) to be established: v1.lamps.home.example.dev";
     let writes =
         "update main logicalclusters root|cluster\nupdate status apibindings root|lamps\nBinding\n";
     check(
-        &world(None),
-        &format!("create customresourcedefinitions system:bound-crds|s1\n{writes}{waits}"),
+        &fixture(None),
+        &format!("create customresourcedefinitions system:bound-crds|s1\n{writes}{waiting}"),
     );
-    check(&world(Some(crd(false))), &format!("{writes}{waits}"));
+    check(&fixture(Some(crd(false))), &format!("{writes}{waiting}"));
 }
 
 #[test]
-fn what_stands_in_the_way() {
-    let mut no_export = world(None);
+fn reports_missing_export_and_conflicts() {
+    let mut no_export = fixture(None);
     no_export.export = None;
     check(
         &no_export,
@@ -144,27 +144,27 @@ fn what_stands_in_the_way() {
          APIExportValid APIExportNotFound: APIExport root:provider|lamps not found\n\
          InitialBindingCompleted WaitingForEstablished: Waiting for API(s) to be established",
     );
-    let mut held = world(Some(crd(true)));
+    let mut held = fixture(Some(crd(true)));
     held.locks = r#"{"lamps.home.example.dev":{"c":true,"e":"2026-01-01T00:00:01Z"}}"#;
-    let why = "Unable to bind APIs because they are bound by other APIBindings or CRDs: map[lamps.home.example.dev:{ true}]";
+    let message = "Unable to bind APIs because they are bound by other APIBindings or CRDs: map[lamps.home.example.dev:{ true}]";
     check(
         &held,
         &format!(
-            "update status apibindings root|lamps\nBinding\nReady NamingConflicts: {why}\n\
-             BindingUpToDate NamingConflicts: {why}\nInitialBindingCompleted NamingConflicts: {why}"
+            "update status apibindings root|lamps\nBinding\nReady NamingConflicts: {message}\n\
+             BindingUpToDate NamingConflicts: {message}\nInitialBindingCompleted NamingConflicts: {message}"
         ),
     );
-    let mut named = world(Some(crd(true)));
-    named.others = conflict::Others::new(vec![conflict::Other {
+    let mut conflicting = fixture(Some(crd(true)));
+    conflicting.others = conflict::ExistingDefinitions::new(vec![conflict::ExistingDefinition {
         crd: Arc::new(crd(true)),
         holder: conflict::Holder::Workspace,
     }]);
-    let why = "Unable to bind APIs: naming conflict with CustomResourceDefinition \"s1\": spec.names.plural=lamps is forbidden";
+    let message = "Unable to bind APIs: naming conflict with CustomResourceDefinition \"s1\": spec.names.plural=lamps is forbidden";
     check(
-        &named,
+        &conflicting,
         &format!(
             "update main logicalclusters root|cluster\nupdate status apibindings root|lamps\nBinding\n\
-             Ready NamingConflicts: {why}\nBindingUpToDate NamingConflicts: {why}\nInitialBindingCompleted NamingConflicts: {why}"
+             Ready NamingConflicts: {message}\nBindingUpToDate NamingConflicts: {message}\nInitialBindingCompleted NamingConflicts: {message}"
         ),
     );
 }
@@ -176,11 +176,11 @@ fn locks_without_a_holder_are_released() {
         let logical_cluster = object(json!({"metadata": {"annotations": annotations}}));
         let now = "2026-01-01T00:00:00Z";
         let new = Locks::read(&logical_cluster).ok().and_then(|mut locks| {
-            locks.release(&["here"], &["own.dev"].into(), now);
+            locks.release_stale(&["here"], &["own.dev"].into(), now);
             locks.write(&logical_cluster)
         });
-        let told = new.as_ref().map(|o| o.annotation(names::RESOURCE_BINDINGS).unwrap_or("none"));
-        assert_eq!(told, want, "{locks}");
+        let actual = new.as_ref().map(|o| o.annotation(names::RESOURCE_BINDINGS).unwrap_or("none"));
+        assert_eq!(actual, want, "{locks}");
     };
     check(r#"{"a.dev":{"n":"here"},"own.dev":{"c":true}}"#, None);
     check(r#"{"a.dev":{"n":"here"},"b.dev":{"n":"gone"}}"#, Some(r#"{"a.dev":{"n":"here"}}"#));
@@ -188,8 +188,8 @@ fn locks_without_a_holder_are_released() {
     check(r#"{"lost.dev":{"c":true,"e":"2025-12-31T23:59:59Z"}}"#, Some("{}"));
     check(r#"{"soon.dev":{"c":true,"e":"2026-01-01T00:00:01Z"}}"#, None);
     check("no JSON", None);
-    // One that is gone stands in nobody's way.
-    let mut stale = world(Some(crd(true)));
+    // A lock held by a deleted binding does not block others.
+    let mut stale = fixture(Some(crd(true)));
     stale.locks = r#"{"lamps.home.example.dev":{"n":"other"}}"#;
     super::tests::check(
         &stale,

@@ -1,4 +1,4 @@
-//! Leases in, decisions out.
+//! Tests for the leader election decisions.
 
 use expect_test::{Expect, expect};
 
@@ -15,10 +15,10 @@ fn config() -> Config {
     }
 }
 
-/// A Lease whose times are `year`'s: that of a host whose clock is wrong.
+/// Builds a Lease with timestamps in `year`, to simulate a host whose clock is wrong.
 fn lease(holder: &str, seconds: u64, year: u32) -> Object {
     let at = format!("{year}-01-01T00:00:00.000000Z");
-    let mut lease = new(&config(), "kcp-controllers");
+    let mut lease = new_lease(&config(), "kcp-controllers");
     let spec = json!({
         "holderIdentity": holder, "leaseDurationSeconds": seconds, "leaseTransitions": 3,
         "acquireTime": at, "renewTime": at,
@@ -32,38 +32,38 @@ fn secs(seconds: f64) -> Duration {
 }
 
 #[test]
-fn one_that_waits() {
+fn candidate_actions() {
     let other = |year| Some(lease("other", 15, year));
     let cases = [
         ("no lease", None, 0.0),
         ("released", Some(lease("", 1, 2026)), 0.0),
-        ("its own, of a write whose outcome it did not learn", Some(lease("me", 8, 2026)), 0.0),
+        ("held by us after a write with an unknown outcome", Some(lease("me", 8, 2026)), 0.0),
         ("held", other(2026), 0.0),
-        ("held, for as long as its holder says and not as we do", other(2026), 14.5),
-        ("run out", other(2026), 15.0),
-        ("held by one whose clock is behind", other(1999), 1.0),
-        ("run out by one whose clock is ahead", other(2099), 15.0),
+        ("held for the holder's duration rather than ours", other(2026), 14.5),
+        ("expired", other(2026), 15.0),
+        ("held, holder's clock is behind", other(1999), 1.0),
+        ("expired, holder's clock is ahead", other(2099), 15.0),
         ("without a duration", Some(lease("other", 0, 2026)), 0.0),
     ];
-    let lines = cases.map(|(what, lease, ago)| {
-        format!("{what}: {:?}\n", stand(&config(), lease.as_ref(), secs(ago)))
+    let lines = cases.map(|(case, lease, ago)| {
+        format!("{case}: {:?}\n", candidate_action(&config(), lease.as_ref(), secs(ago)))
     });
     expect![[r#"
         no lease: Acquire
         released: Acquire
-        its own, of a write whose outcome it did not learn: Acquire
+        held by us after a write with an unknown outcome: Acquire
         held: Wait(15s)
-        held, for as long as its holder says and not as we do: Wait(500ms)
-        run out: Acquire
-        held by one whose clock is behind: Wait(14s)
-        run out by one whose clock is ahead: Acquire
+        held for the holder's duration rather than ours: Wait(500ms)
+        expired: Acquire
+        held, holder's clock is behind: Wait(14s)
+        expired, holder's clock is ahead: Acquire
         without a duration: Acquire
     "#]]
     .assert_eq(&lines.concat());
 }
 
 #[test]
-fn one_that_leads() {
+fn leader_actions() {
     let own = || Some(lease("me", 8, 2026));
     let cases = [
         ("just renewed", own(), 0.0, 0.0),
@@ -71,20 +71,20 @@ fn one_that_leads() {
         ("an attempt failed", own(), 4.0, 1.0),
         ("an attempt failed, the deadline comes first", own(), 4.5, 0.5),
         ("late", own(), 5.0, 0.5),
-        ("paused for long, nobody came", own(), 500.0, 500.0),
-        ("paused, and another came", Some(lease("other", 8, 2026)), 500.0, 500.0),
-        ("another came", Some(lease("other", 8, 1999)), 0.0, 0.0),
-        ("somebody emptied it", Some(lease("", 1, 2026)), 1.0, 1.0),
-        ("somebody deleted it", None, 1.0, 1.0),
+        ("long pause without a takeover", own(), 500.0, 500.0),
+        ("taken over during a pause", Some(lease("other", 8, 2026)), 500.0, 500.0),
+        ("taken over", Some(lease("other", 8, 1999)), 0.0, 0.0),
+        ("the holder was cleared", Some(lease("", 1, 2026)), 1.0, 1.0),
+        ("the lease was deleted", None, 1.0, 1.0),
         ("the epoch was deleted", own(), 1.0, 1.0),
     ];
-    let lines = cases.map(|(what, lease, renewed, tried)| {
+    let lines = cases.map(|(case, lease, renewed, tried)| {
         format!(
-            "{what}: {:?}\n",
-            hold(
+            "{case}: {:?}\n",
+            leader_action(
                 &config(),
                 lease.as_ref(),
-                what != "the epoch was deleted",
+                case != "the epoch was deleted",
                 secs(renewed),
                 secs(tried)
             )
@@ -96,18 +96,18 @@ fn one_that_leads() {
         an attempt failed: Wait(1s)
         an attempt failed, the deadline comes first: Wait(500ms)
         late: Lost(Late)
-        paused for long, nobody came: Lost(Late)
-        paused, and another came: Lost(Taken("other"))
-        another came: Lost(Taken("other"))
-        somebody emptied it: Lost(Taken(""))
-        somebody deleted it: Lost(Deleted)
+        long pause without a takeover: Lost(Late)
+        taken over during a pause: Lost(Taken("other"))
+        taken over: Lost(Taken("other"))
+        the holder was cleared: Lost(Taken(""))
+        the lease was deleted: Lost(Deleted)
         the epoch was deleted: Lost(Epoch)
     "#]]
     .assert_eq(&lines.concat());
 }
 
 #[test]
-fn what_is_written() {
+fn lease_contents() {
     let check = |lease: &Object, want: Expect| {
         let spec = serde_json::to_string(lease.get("spec").expect("a spec")).expect("JSON");
         want.assert_eq(&spec);
@@ -141,21 +141,21 @@ fn what_is_written() {
             r#"{"acquireTime":"2026-06-01T00:00:04.000000Z","holderIdentity":"me","leaseDurationSeconds":8,"leaseTransitions":1,"renewTime":"2026-06-01T00:00:04.000000Z"}"#
         ]],
     );
-    let unsure = acquired(&config(), Some(&again), "2026-06-01T00:00:05.000000Z");
+    let retried = acquired(&config(), Some(&again), "2026-06-01T00:00:05.000000Z");
     check(
-        &unsure,
+        &retried,
         expect![[
             r#"{"acquireTime":"2026-06-01T00:00:04.000000Z","holderIdentity":"me","leaseDurationSeconds":8,"leaseTransitions":1,"renewTime":"2026-06-01T00:00:05.000000Z"}"#
         ]],
     );
-    let one = epoch(&config(), None, &first);
+    let first_epoch = epoch(&config(), None, &first);
     check(
-        &one,
+        &first_epoch,
         expect![[
             r#"{"acquireTime":"2026-06-01T00:00:00.000000Z","holderIdentity":"me","leaseTransitions":0}"#
         ]],
     );
-    // A renewal changes no epoch; leading a second time does.
-    assert_eq!(epoch(&config(), Some(&one), &renewed), one);
-    assert_ne!(epoch(&config(), Some(&one), &again), one);
+    // A renewal does not change the epoch, but a new term does.
+    assert_eq!(epoch(&config(), Some(&first_epoch), &renewed), first_epoch);
+    assert_ne!(epoch(&config(), Some(&first_epoch), &again), first_epoch);
 }

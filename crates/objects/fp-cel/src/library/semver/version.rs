@@ -1,11 +1,11 @@
-//! A semantic version as `blang/semver` reads, words and orders it.
+//! Semantic versions, with the same parsing, error messages and ordering as `blang/semver`.
 
 use std::cmp::Ordering;
 use std::fmt;
 
 use fp_go::quote;
 
-/// A version; equal and ordered without its build metadata.
+/// A semantic version. Comparisons ignore the build metadata.
 #[derive(Clone, Debug)]
 pub struct Version {
     pub major: u64,
@@ -15,7 +15,7 @@ pub struct Version {
     build: Vec<Box<str>>,
 }
 
-/// Numbers come before words.
+/// A prerelease identifier. Numeric identifiers sort before alphanumeric ones.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Identifier {
     Number(u64),
@@ -23,7 +23,8 @@ enum Identifier {
 }
 
 impl Version {
-    /// Three numbers without leading zeros, perhaps `-pre.release` and `+build.metadata`.
+    /// Parses three numbers without leading zeros, optionally followed by `-pre.release` and
+    /// `+build.metadata`.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
             return Err("Version string empty".into());
@@ -33,26 +34,27 @@ impl Version {
         else {
             return Err("No Major.Minor.Patch elements found".into());
         };
-        let major = number(major, "major", "Major")?;
-        let minor = number(minor, "minor", "Minor")?;
+        let major = parse_number(major, "major", "Major")?;
+        let minor = parse_number(minor, "minor", "Minor")?;
         let (rest, build) = split_once(rest, '+');
         let (patch, prerelease) = split_once(rest, '-');
-        let patch = number(patch, "patch", "Patch")?;
-        let prerelease = prerelease.iter().flat_map(|p| p.split('.')).map(identifier);
+        let patch = parse_number(patch, "patch", "Patch")?;
+        let prerelease = prerelease.iter().flat_map(|p| p.split('.')).map(parse_identifier);
         let prerelease = prerelease.collect::<Result<_, _>>()?;
-        let build = build.iter().flat_map(|b| b.split('.')).map(metadata);
+        let build = build.iter().flat_map(|b| b.split('.')).map(parse_metadata);
         let build = build.collect::<Result<_, _>>()?;
         Ok(Self { major, minor, patch, prerelease, build })
     }
 
-    /// Also with a `v` in front, leading zeros, or fewer numbers.
+    /// Like `parse`, but also accepts a leading `v`, leading zeros, and missing minor or patch
+    /// numbers.
     pub fn parse_normalized(text: &str) -> Result<Self, String> {
         let text = text.strip_prefix('v').unwrap_or(text);
-        let mut parts: Vec<String> = text.splitn(3, '.').map(without_zeros).collect();
+        let mut parts: Vec<String> = text.splitn(3, '.').map(trim_leading_zeros).collect();
         if parts.len() < 3 {
             if parts.last().is_some_and(|last| last.contains(['+', '-'])) {
-                let why = "short version cannot contain PreRelease/Build meta data";
-                return Err(why.into());
+                let reason = "short version cannot contain PreRelease/Build meta data";
+                return Err(reason.into());
             }
             parts.resize(3, "0".into());
         }
@@ -60,11 +62,11 @@ impl Version {
     }
 }
 
-fn split_once(text: &str, at: char) -> (&str, Option<&str>) {
-    text.split_once(at).map_or((text, None), |(before, after)| (before, Some(after)))
+fn split_once(text: &str, separator: char) -> (&str, Option<&str>) {
+    text.split_once(separator).map_or((text, None), |(before, after)| (before, Some(after)))
 }
 
-fn without_zeros(part: &str) -> String {
+fn trim_leading_zeros(part: &str) -> String {
     let rest = part.trim_start_matches('0');
     match rest.bytes().next() {
         _ if part.len() <= 1 => part.to_owned(),
@@ -85,7 +87,7 @@ fn has_leading_zeros(text: &str) -> bool {
     text.len() > 1 && text.starts_with('0')
 }
 
-fn number(text: &str, name: &str, title: &str) -> Result<u64, String> {
+fn parse_number(text: &str, name: &str, title: &str) -> Result<u64, String> {
     if !is_number(text) {
         return Err(format!("Invalid character(s) found in {name} number {}", quote(text)));
     }
@@ -95,22 +97,22 @@ fn number(text: &str, name: &str, title: &str) -> Result<u64, String> {
     parse_uint(text)
 }
 
-/// `strconv.ParseUint` of digits.
+/// Parses digits, with the error messages of `strconv.ParseUint`.
 fn parse_uint(digits: &str) -> Result<u64, String> {
     digits.parse().map_err(|_| {
-        let why = if digits.is_empty() { "invalid syntax" } else { "value out of range" };
-        format!("strconv.ParseUint: parsing {}: {why}", quote(digits))
+        let reason = if digits.is_empty() { "invalid syntax" } else { "value out of range" };
+        format!("strconv.ParseUint: parsing {}: {reason}", quote(digits))
     })
 }
 
-fn identifier(text: &str) -> Result<Identifier, String> {
+fn parse_identifier(text: &str) -> Result<Identifier, String> {
     if text.is_empty() {
         return Err("Prerelease is empty".into());
     }
     if is_number(text) {
         if has_leading_zeros(text) {
-            let what = "Numeric PreRelease version must not contain leading zeroes";
-            return Err(format!("{what} {}", quote(text)));
+            let message = "Numeric PreRelease version must not contain leading zeroes";
+            return Err(format!("{message} {}", quote(text)));
         }
         return parse_uint(text).map(Identifier::Number);
     }
@@ -120,7 +122,7 @@ fn identifier(text: &str) -> Result<Identifier, String> {
     Err(format!("Invalid character(s) found in prerelease {}", quote(text)))
 }
 
-fn metadata(text: &str) -> Result<Box<str>, String> {
+fn parse_metadata(text: &str) -> Result<Box<str>, String> {
     if text.is_empty() {
         return Err("Build meta data is empty".into());
     }
@@ -178,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_as_go() {
+    fn parsing_matches_go() {
         for (text, strict, normalized) in [
             ("1.2.3", "1.2.3", "1.2.3"),
             ("1.2.3-beta.1+build.5", "1.2.3-beta.1+build.5", "1.2.3-beta.1+build.5"),
@@ -214,14 +216,15 @@ mod tests {
                 "strconv.ParseUint: parsing \"99999999999999999999\": value out of range",
             ),
         ] {
-            let print = |v: Result<Version, String>| v.map_or_else(|why| why, |v| v.to_string());
+            let print =
+                |v: Result<Version, String>| v.map_or_else(|reason| reason, |v| v.to_string());
             assert_eq!(print(Version::parse(text)), strict, "{text}");
             assert_eq!(print(Version::parse_normalized(text)), normalized, "{text}");
         }
     }
 
     #[test]
-    fn ordered_as_go() {
+    fn ordering_matches_go() {
         let order =
             ["1.0.0-1", "1.0.0-2", "1.0.0-alpha", "1.0.0-alpha.1", "1.0.0-beta", "1.0.0", "1.0.1"];
         let parsed = order.map(|text| Version::parse(text).expect("a version"));

@@ -1,4 +1,4 @@
-//! `format`: clauses and the texts of values (`ext/formatting.go`).
+//! The `format` function: parses format strings and formats values (`ext/formatting.go`).
 
 use std::fmt::Write;
 
@@ -9,10 +9,10 @@ use crate::error::EvalError;
 use crate::library::arguments::check_size;
 use crate::value::{List, Map, Val, format_double, format_duration, format_timestamp};
 
-/// Digits after the point where a clause says nothing.
+/// The number of decimal places if a clause has no precision.
 const DEFAULT_PRECISION: usize = 6;
 
-/// A clause of a format.
+/// A formatting clause, such as `%s` or `%.2f`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clause {
     Text,
@@ -25,8 +25,8 @@ pub enum Clause {
 }
 
 impl Clause {
-    /// What it takes, as messages have it.
-    pub fn takes(self) -> &'static str {
+    /// Returns the error message that lists the types this clause accepts.
+    pub fn type_error_message(self) -> &'static str {
         match self {
             Self::Text => {
                 "string clause can only be used on strings, bools, bytes, ints, doubles, maps, \
@@ -42,7 +42,7 @@ impl Clause {
     }
 }
 
-/// A part of a format.
+/// A part of a format string.
 #[derive(Debug)]
 pub enum Piece<'a> {
     Text(&'a str),
@@ -50,21 +50,23 @@ pub enum Piece<'a> {
     Clause(Clause, usize),
 }
 
-/// Walks a format in order, so that what is wrong first is told first. Returns how many of the
-/// `n_args` arguments are used. Of `literal` arguments, which are checked before they are
-/// evaluated, none is missing to a clause that is not there.
+/// Calls `visit` for each part of a format string and stops at the first error. Returns the number
+/// of arguments used.
+///
+/// `literal` is set for the compile-time check, which reports a trailing `%` as an unexpected end
+/// rather than as a missing argument.
 pub fn walk(
     format: &str,
     n_args: usize,
     literal: bool,
-    mut on: impl FnMut(Piece<'_>) -> Result<(), String>,
+    mut visit: impl FnMut(Piece<'_>) -> Result<(), String>,
 ) -> Result<usize, String> {
     let (mut rest, mut n_used) = (format, 0);
     while let Some(at) = rest.find('%') {
-        on(Piece::Text(&rest[..at]))?;
+        visit(Piece::Text(&rest[..at]))?;
         rest = &rest[at + 1..];
         if let Some(after) = rest.strip_prefix('%') {
-            on(Piece::Text("%"))?;
+            visit(Piece::Text("%"))?;
             rest = after;
             continue;
         }
@@ -77,20 +79,20 @@ pub fn walk(
         }
         let clause;
         (clause, rest) = parse_clause(rest)
-            .map_err(|why| format!("could not parse formatting clause: {why}"))?;
-        on(Piece::Clause(clause, n_used))?;
+            .map_err(|reason| format!("could not parse formatting clause: {reason}"))?;
+        visit(Piece::Clause(clause, n_used))?;
         n_used += 1;
     }
-    on(Piece::Text(rest))?;
+    visit(Piece::Text(rest))?;
     Ok(n_used)
 }
 
-/// The clause after a `%`, and what follows it.
+/// Parses the clause after a `%`. Returns it and the remaining input.
 fn parse_clause(text: &str) -> Result<(Clause, &str), String> {
     let (precision, text) = match text.strip_prefix('.') {
         Some(after) => {
             let (precision, rest) = parse_precision(after)
-                .map_err(|why| format!("error while parsing precision: {why}"))?;
+                .map_err(|reason| format!("error while parsing precision: {reason}"))?;
             (Some(precision), rest)
         }
         None => (None, text),
@@ -106,9 +108,9 @@ fn parse_clause(text: &str) -> Result<(Clause, &str), String> {
         Some(b'X') => Clause::Hex { upper: true },
         Some(b'o') => Clause::Octal,
         other => {
-            // A byte is shown as if it were a character.
-            let shown = other.map_or(' ', |b| char::from(*b));
-            return Err(format!("unrecognized formatting clause \"{shown}\""));
+            // Like Go, print the single byte as a character.
+            let verb = other.map_or(' ', |b| char::from(*b));
+            return Err(format!("unrecognized formatting clause \"{verb}\""));
         }
     };
     Ok((clause, &text[1..]))
@@ -122,8 +124,8 @@ fn parse_precision(text: &str) -> Result<(usize, &str), String> {
     match digits.parse::<i64>() {
         Ok(precision) => Ok((usize::try_from(precision).unwrap_or(usize::MAX), rest)),
         Err(_) => {
-            let why = if digits.is_empty() { "invalid syntax" } else { "value out of range" };
-            let parse = format!("strconv.Atoi: parsing {}: {why}", quote(digits));
+            let reason = if digits.is_empty() { "invalid syntax" } else { "value out of range" };
+            let parse = format!("strconv.Atoi: parsing {}: {reason}", quote(digits));
             Err(format!("error while converting precision to integer: {parse}"))
         }
     }
@@ -131,35 +133,37 @@ fn parse_precision(text: &str) -> Result<(usize, &str), String> {
 
 pub fn format<'a>(format: &str, args: &List<'a>) -> Result<String, EvalError> {
     let mut out = String::new();
-    let mut over = false;
-    let walked = walk(format, args.len(), false, |piece| {
+    let mut too_large = false;
+    let result = walk(format, args.len(), false, |piece| {
         match piece {
             Piece::Text(text) => out.push_str(text),
             Piece::Clause(clause, index) => {
-                let formatted = args.get(index).map_err(|why| why.to_string());
+                let formatted = args.get(index).map_err(|reason| reason.to_string());
                 let formatted = formatted.and_then(|arg| format_clause(clause, &arg));
-                out.push_str(&formatted.map_err(|why| format!("error during formatting: {why}"))?);
+                out.push_str(
+                    &formatted.map_err(|reason| format!("error during formatting: {reason}"))?,
+                );
             }
         }
-        over = check_size(out.len()).is_err();
-        if over { Err(String::new()) } else { Ok(()) }
+        too_large = check_size(out.len()).is_err();
+        if too_large { Err(String::new()) } else { Ok(()) }
     });
-    match walked {
-        _ if over => Err(EvalError::CostLimit),
+    match result {
+        _ if too_large => Err(EvalError::CostLimit),
         Ok(_) => Ok(out),
-        Err(why) => Err(EvalError::new(why)),
+        Err(reason) => Err(EvalError::new(reason)),
     }
 }
 
 fn format_clause(clause: Clause, arg: &Val<'_>) -> Result<String, String> {
     let formatted = match (clause, arg) {
-        (Clause::Text, _) => return text_of(arg),
+        (Clause::Text, _) => return format_text(arg),
         (Clause::Decimal, Val::Int(n)) => Some(n.to_string()),
         (Clause::Decimal, Val::Uint(n)) => Some(n.to_string()),
-        (Clause::Fixed(precision), _) => float_of(arg).map(|value| fixed(value, precision)),
-        // Go gives the precision to the width.
+        (Clause::Fixed(precision), _) => as_float(arg).map(|value| fixed(value, precision)),
+        // cel-go uses the precision as the width.
         (Clause::Scientific(width), _) => {
-            float_of(arg).map(|value| scientific(value, if width > WIDTH_MAX { 0 } else { width }))
+            as_float(arg).map(|value| scientific(value, if width > WIDTH_MAX { 0 } else { width }))
         }
         (Clause::Binary, Val::Bool(b)) => Some(u8::from(*b).to_string()),
         (Clause::Binary, Val::Uint(n)) => Some(format!("{n:b}")),
@@ -167,18 +171,18 @@ fn format_clause(clause: Clause, arg: &Val<'_>) -> Result<String, String> {
         (Clause::Octal, Val::Uint(n)) => Some(format!("{n:o}")),
         (Clause::Octal, Val::Int(n)) => Some(format!("{}{:o}", sign(*n), n.unsigned_abs())),
         (Clause::Hex { upper }, _) => {
-            hex_of(arg).map(|text| if upper { text.to_ascii_uppercase() } else { text })
+            format_hex(arg).map(|text| if upper { text.to_ascii_uppercase() } else { text })
         }
         _ => None,
     };
-    formatted.ok_or_else(|| refused(clause, arg))
+    formatted.ok_or_else(|| type_error(clause, arg))
 }
 
-fn refused(clause: Clause, arg: &Val<'_>) -> String {
-    format!("{}, was given {}", clause.takes(), arg.ty().name())
+fn type_error(clause: Clause, arg: &Val<'_>) -> String {
+    format!("{}, was given {}", clause.type_error_message(), arg.ty().name())
 }
 
-fn hex_of(arg: &Val<'_>) -> Option<String> {
+fn format_hex(arg: &Val<'_>) -> Option<String> {
     match arg {
         Val::Int(n) => Some(format!("{}{:x}", sign(*n), n.unsigned_abs())),
         Val::Uint(n) => Some(format!("{n:x}")),
@@ -192,8 +196,8 @@ fn sign(n: i64) -> &'static str {
     if n < 0 { "-" } else { "" }
 }
 
-/// A double, or one that only a text can name.
-fn float_of(arg: &Val<'_>) -> Option<f64> {
+/// Converts a double, or one of the strings "NaN", "Infinity" and "-Infinity", to a float.
+fn as_float(arg: &Val<'_>) -> Option<f64> {
     match arg {
         Val::Double(d) => Some(*d),
         Val::String(s) => match &**s {
@@ -206,58 +210,60 @@ fn float_of(arg: &Val<'_>) -> Option<f64> {
     }
 }
 
-/// `%s`. The depth of lists and maps is that of a stored object, or of literals.
-fn text_of(arg: &Val<'_>) -> Result<String, String> {
+/// Formats a value for `%s`. The recursion is bounded by the depth limits for objects and literals.
+fn format_text(arg: &Val<'_>) -> Result<String, String> {
     Ok(match arg {
-        Val::List(items) => list_text(items)?,
-        Val::Map(map) => map_text(map)?,
+        Val::List(items) => format_list(items)?,
+        Val::Map(map) => format_map(map)?,
         Val::Null => "null".into(),
         Val::Bool(b) => b.to_string(),
         Val::Int(n) => n.to_string(),
         Val::Uint(n) => n.to_string(),
         Val::Double(d) => format_double(*d),
         Val::String(s) => (**s).to_owned(),
-        Val::Bytes(b) => bytes_text(b)?,
+        Val::Bytes(b) => format_bytes(b)?,
         Val::Duration(d) => format_duration(*d),
         Val::Timestamp(at) => format_timestamp(*at),
         Val::Type(ty) => ty.name().to_owned(),
         Val::Optional(_) | Val::Opaque(_) | Val::Unknown(_) => {
-            return Err(refused(Clause::Text, arg));
+            return Err(type_error(Clause::Text, arg));
         }
     })
 }
 
-fn bytes_text(bytes: &[u8]) -> Result<String, String> {
+fn format_bytes(bytes: &[u8]) -> Result<String, String> {
     String::from_utf8(bytes.to_vec()).map_err(|_| {
-        let why = "invalid UTF-8 in bytes, cannot convert to string";
-        format!("could not convert argument \"{why}\" to string")
+        let reason = "invalid UTF-8 in bytes, cannot convert to string";
+        format!("could not convert argument \"{reason}\" to string")
     })
 }
 
-fn list_text(items: &List<'_>) -> Result<String, String> {
-    let texts: Result<Vec<_>, String> =
-        items.iter().map(|item| literal(&item.map_err(|why| why.to_string())?)).collect();
+fn format_list(items: &List<'_>) -> Result<String, String> {
+    let texts: Result<Vec<_>, String> = items
+        .iter()
+        .map(|item| format_literal(&item.map_err(|reason| reason.to_string())?))
+        .collect();
     Ok(format!("[{}]", texts?.join(", ")))
 }
 
-fn map_text(map: &Map<'_>) -> Result<String, String> {
+fn format_map(map: &Map<'_>) -> Result<String, String> {
     let mut entries = Vec::with_capacity(map.len());
     for key in map.keys() {
         let Ok(Some(value)) = map.find(&key) else {
-            return Err(format!("could not find key: {}", quote(&text_of(&key)?)));
+            return Err(format!("could not find key: {}", quote(&format_text(&key)?)));
         };
-        entries.push((literal(&key)?, literal(&value)?));
+        entries.push((format_literal(&key)?, format_literal(&value)?));
     }
     entries.sort_by(|a, b| a.0.cmp(&b.0));
     let texts: Vec<_> = entries.iter().map(|(key, value)| format!("{key}:{value}")).collect();
     Ok(format!("{{{}}}", texts.join(", ")))
 }
 
-/// A value within a list or map, as an expression would write it.
-fn literal(val: &Val<'_>) -> Result<String, String> {
+/// Formats an element of a list or map as a CEL literal.
+fn format_literal(val: &Val<'_>) -> Result<String, String> {
     Ok(match val {
         Val::String(s) => quote(s),
-        Val::Bytes(b) => format!("b{}", quote_bytes(bytes_text(b)?.as_bytes())),
+        Val::Bytes(b) => format!("b{}", quote_bytes(format_bytes(b)?.as_bytes())),
         Val::Double(d) if d.is_finite() => format!("{d:.6}"),
         Val::Double(d) => quote(&format_double(*d)),
         Val::Duration(d) => format!("duration({})", quote(&format_duration(*d))),
@@ -265,7 +271,7 @@ fn literal(val: &Val<'_>) -> Result<String, String> {
         Val::Optional(_) | Val::Opaque(_) | Val::Unknown(_) => {
             return Err(format!("no formatting function for {}", val.ty().name()));
         }
-        _ => text_of(val)?,
+        _ => format_text(val)?,
     })
 }
 
@@ -274,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn malformed() {
+    fn rejects_malformed_format_strings() {
         for (text, n_args, want) in [
             ("%d %s%%", 2, "2"),
             ("%s", 0, "index 0 out of range"),
@@ -297,7 +303,7 @@ mod tests {
             ),
         ] {
             let got = walk(text, n_args, false, |_| Ok(()));
-            assert_eq!(got.map_or_else(|why| why, |n| n.to_string()), want);
+            assert_eq!(got.map_or_else(|reason| reason, |n| n.to_string()), want);
         }
     }
 }

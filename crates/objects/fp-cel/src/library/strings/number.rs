@@ -1,20 +1,21 @@
-//! Numbers as `golang.org/x/text` prints them in English, which is what `format` uses.
+//! Formats numbers like `golang.org/x/text` with the English locale, which cel-go's `format` uses.
 
-/// No double has more digits after the point.
+/// An upper bound on the number of decimal places in a double.
 const FRACTION_MAX: usize = 1_100;
-/// From here on a printer counts no width.
+/// Go ignores widths above this value.
 pub const WIDTH_MAX: usize = 1_000_000;
 
-/// `%f`: thousands in groups, so many digits after the point.
+/// Formats a number for `%f`, with thousands separators and `precision` decimal places.
 pub fn fixed(value: f64, precision: usize) -> String {
     if !value.is_finite() {
-        return special(value);
+        return format_non_finite(value);
     }
     let plain = format!("{:.*}", precision.min(FRACTION_MAX), value.abs());
     let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
-    // The least number of digits is kept in a byte, so beyond that zeros at the end are not shown.
-    let least = precision % 256;
-    let shown = fraction.trim_end_matches('0').len().max(least.min(fraction.len()));
+    // Go stores the minimum number of digits in a byte, so it wraps at 256. Trailing zeros beyond
+    // that minimum are dropped.
+    let min_digits = precision % 256;
+    let n_digits = fraction.trim_end_matches('0').len().max(min_digits.min(fraction.len()));
     let mut out = String::from(if value < 0.0 { "-" } else { "" });
     for (i, digit) in whole.chars().enumerate() {
         if i > 0 && (whole.len() - i).is_multiple_of(3) {
@@ -22,17 +23,17 @@ pub fn fixed(value: f64, precision: usize) -> String {
         }
         out.push(digit);
     }
-    if shown > 0 {
+    if n_digits > 0 {
         out.push('.');
-        out.push_str(&fraction[..shown]);
+        out.push_str(&fraction[..n_digits]);
     }
     out
 }
 
-/// `%e`: six digits after the point and a power of ten, at least so many characters wide.
+/// Formats a number for `%e`, with six decimal places and a power of ten, padded to `width`.
 pub fn scientific(value: f64, width: usize) -> String {
     if !value.is_finite() {
-        return format!("{:>width$}", special(value));
+        return format!("{:>width$}", format_non_finite(value));
     }
     let plain = format!("{:.6e}", value.abs());
     let (mantissa, exponent) = plain.split_once('e').unwrap_or((&plain, "0"));
@@ -53,7 +54,7 @@ const SUPERSCRIPTS: [char; 10] = [
     '\u{2078}', '\u{2079}',
 ];
 
-fn special(value: f64) -> String {
+fn format_non_finite(value: f64) -> String {
     let text = match value {
         _ if value.is_nan() => "NaN",
         f64::INFINITY => "\u{221e}",
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn prints_as_go() {
+    fn formatting_matches_go() {
         for (value, precision, want) in [
             (2.5, 0, "2"),
             (3.5, 0, "4"),

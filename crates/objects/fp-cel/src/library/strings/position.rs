@@ -1,18 +1,18 @@
-//! `charAt`, `indexOf`, `lastIndexOf`, `substring`: positions and offsets.
+//! The string functions that use indexes: `charAt`, `indexOf`, `lastIndexOf` and `substring`.
 
 use crate::error::EvalError;
 use crate::function::{Function, Overload};
 use crate::library::arguments::{TEXT, int, text};
-use crate::library::charge::{scan, walk_same_size};
+use crate::library::costs::{scan, traverse_same_size};
 use crate::types::Type;
 use crate::value::Val;
 
 pub fn functions() -> Vec<Function> {
     const INT: Type = Type::Int;
-    // `charAt` costs what any call costs: Kubernetes has no rule for it.
+    // `charAt` has the default cost, because Kubernetes defines none for it.
     let char_at = Overload::member("string_char_at_int", &[TEXT, INT], TEXT, |_, args| {
         let (text, at) = (text(args, 0)?, int(args, 1)?);
-        let from = byte_of(text, at)?;
+        let from = byte_offset(text, at)?;
         let found = text[from..].chars().next();
         Ok(Val::string(found.map(String::from).unwrap_or_default()))
     });
@@ -24,16 +24,16 @@ pub fn functions() -> Vec<Function> {
             index_of(text(args, 0)?, text(args, 1)?, int(args, 2)?).map(Val::Int)
         });
     let last = Overload::member("string_last_index_of_string", &[TEXT, TEXT], INT, |_, args| {
-        let text_ = text(args, 0)?;
+        let haystack = text(args, 0)?;
         let part = text(args, 1)?;
-        let n_chars = text_.chars().count() as i64;
+        let n_chars = haystack.chars().count() as i64;
         if part.is_empty() {
             return Ok(Val::Int(n_chars));
         }
-        if text_.len() < part.len() {
+        if haystack.len() < part.len() {
             return Ok(Val::Int(-1));
         }
-        last_index_of(text_, part, n_chars - 1).map(Val::Int)
+        last_index_of(haystack, part, n_chars - 1).map(Val::Int)
     });
     let last_from =
         Overload::member("string_last_index_of_string_int", &[TEXT, TEXT, INT], INT, |_, args| {
@@ -41,22 +41,22 @@ pub fn functions() -> Vec<Function> {
         });
     let tail = Overload::member("string_substring_int", &[TEXT, INT], TEXT, |_, args| {
         let text = text(args, 0)?;
-        Ok(Val::string(text[byte_of(text, int(args, 1)?)?..].to_owned()))
+        Ok(Val::string(text[byte_offset(text, int(args, 1)?)?..].to_owned()))
     });
     let range = Overload::member("string_substring_int_int", &[TEXT, INT, INT], TEXT, |_, args| {
         let (text, start, end) = (text(args, 0)?, int(args, 1)?, int(args, 2)?);
         if start > end {
-            let why = format!("invalid substring range. start: {start}, end: {end}");
-            return Err(EvalError::new(why));
+            let reason = format!("invalid substring range. start: {start}, end: {end}");
+            return Err(EvalError::new(reason));
         }
-        let from = byte_of(text, start)?;
-        Ok(Val::string(text[from..byte_of(text, end)?].to_owned()))
+        let from = byte_offset(text, start)?;
+        Ok(Val::string(text[from..byte_offset(text, end)?].to_owned()))
     });
     vec![
         Function::new("charAt", vec![char_at]),
         Function::new("indexOf", vec![scan(index), scan(index_from)]),
         Function::new("lastIndexOf", vec![scan(last), scan(last_from)]),
-        Function::new("substring", vec![walk_same_size(tail), walk_same_size(range)]),
+        Function::new("substring", vec![traverse_same_size(tail), traverse_same_size(range)]),
     ]
 }
 
@@ -64,48 +64,48 @@ fn out_of_range(index: i64) -> EvalError {
     EvalError::new(format!("index out of range: {index}"))
 }
 
-/// Where a character begins; the end is the position after the last.
-fn byte_of(text: &str, at: i64) -> Result<usize, EvalError> {
-    byte_within(text, at).ok_or_else(|| out_of_range(at))
+/// Converts a character index to a byte offset. The index may be one past the last character.
+fn byte_offset(text: &str, at: i64) -> Result<usize, EvalError> {
+    try_byte_offset(text, at).ok_or_else(|| out_of_range(at))
 }
 
-fn byte_within(text: &str, at: i64) -> Option<usize> {
+fn try_byte_offset(text: &str, at: i64) -> Option<usize> {
     let at = usize::try_from(at).ok()?;
     let starts = text.char_indices().map(|(byte, _)| byte);
     starts.chain([text.len()]).nth(at)
 }
 
-fn char_of(text: &str, byte: usize) -> i64 {
+fn char_index(text: &str, byte: usize) -> i64 {
     text[..byte].chars().count() as i64
 }
 
-/// The first occurrence at an offset or after it, -1 for none; nothing is found where it is sought,
-/// within the text.
+/// Returns the index of the first occurrence at or after `offset`, or -1. An empty `part` matches
+/// at `offset`, clamped to the length of the text.
 fn index_of(text: &str, part: &str, offset: i64) -> Result<i64, EvalError> {
     if offset < 0 {
         return Err(out_of_range(offset));
     }
     if part.is_empty() {
-        return Ok(offset.min(char_of(text, text.len())));
+        return Ok(offset.min(char_index(text, text.len())));
     }
-    let Some(from) = byte_within(text, offset) else { return Ok(-1) };
-    Ok(text[from..].find(part).map_or(-1, |at| char_of(text, from + at)))
+    let Some(from) = try_byte_offset(text, offset) else { return Ok(-1) };
+    Ok(text[from..].find(part).map_or(-1, |at| char_index(text, from + at)))
 }
 
-/// The last occurrence at an offset or before it.
+/// Returns the index of the last occurrence at or before `offset`, or -1.
 fn last_index_of(text: &str, part: &str, offset: i64) -> Result<i64, EvalError> {
     if offset < 0 {
         return Err(out_of_range(offset));
     }
     if part.is_empty() {
-        return Ok(offset.min(char_of(text, text.len())));
+        return Ok(offset.min(char_index(text, text.len())));
     }
-    let Some(from) = byte_within(text, offset).filter(|byte| *byte < text.len()) else {
+    let Some(from) = try_byte_offset(text, offset).filter(|byte| *byte < text.len()) else {
         return Ok(-1);
     };
-    // Up to the end of what begins at the offset, which does not end within a character.
+    // Search up to where a match at `offset` would end, rounded down to a character boundary.
     let end = text.floor_char_boundary(from + part.len());
-    Ok(text[..end].rfind(part).map_or(-1, |at| char_of(text, at)))
+    Ok(text[..end].rfind(part).map_or(-1, |at| char_index(text, at)))
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions() {
+    fn finds_first_and_last_index() {
         let show = |r: Result<i64, EvalError>| r.map_or_else(|e| e.to_string(), |n| n.to_string());
         for (text, part, offset, first, last) in [
             ("tacocat", "ac", 3, "-1", "1"),

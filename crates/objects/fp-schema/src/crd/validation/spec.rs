@@ -1,17 +1,20 @@
-//! `spec` of a CRD apart from its schemas (`apiextensions/validation/validation.go`).
+//! Validates the `spec` of a CRD (`apiextensions/validation/validation.go`). Schema validation is
+//! in the `schema` module.
 
 use std::collections::BTreeSet;
 
-use fp_cel::program::Effort;
+use fp_cel::program::CompileBudget;
 use fp_object::field::{FieldError, Path};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value, names as forms, object_meta};
 use serde_json::json;
 
-use crate::crd::field_path::{self, valid_field_path};
-use crate::crd::validation::schema::{Checked, Costs, Status, validate_schema};
+use crate::crd::field_path::{self, resolve_field_path};
+use crate::crd::validation::schema::{
+    CostLimit, StatusSubresource, ValidationOptions, validate_schema,
+};
 
-/// kcp: groups that Kubernetes itself serves may come as CRDs too.
+/// Built-in Kubernetes groups that kcp allows CRDs to use.
 const KUBERNETES_GROUPS: [&str; 19] = [
     "admissionregistration.k8s.io",
     "apps",
@@ -37,21 +40,21 @@ const KUBERNETES_GROUPS: [&str; 19] = [
 const COLUMN_TYPES: [&str; 5] = ["boolean", "date", "integer", "number", "string"];
 const COLUMN_FORMATS: [&str; 8] =
     ["byte", "date", "date-time", "double", "float", "int32", "int64", "password"];
-/// How many `selectableFields` a version may have.
+/// The maximum number of `selectableFields` per version.
 const SELECTABLE_MAX: usize = 8;
 
-/// A version, or what all versions have in common, as Kubernetes' internal form has it.
+/// The fields that Kubernetes' internal form stores either per version or once for all versions.
 #[derive(Clone, Copy, Default)]
-struct Parts<'a> {
-    /// `{openAPIV3Schema}`.
+struct VersionFields<'a> {
+    /// The object that contains `openAPIV3Schema`.
     validation: Option<&'a Value>,
     subresources: Option<&'a Value>,
     columns: &'a [Value],
     selectable: &'a [Value],
 }
 
-impl<'a> Parts<'a> {
-    fn of(version: &'a Value) -> Self {
+impl<'a> VersionFields<'a> {
+    fn from_version(version: &'a Value) -> Self {
         let list = |key: &str| version[key].as_array().map_or(&[][..], Vec::as_slice);
         Self {
             validation: version.get("schema").filter(|v| v.is_object()),
@@ -70,9 +73,9 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// What all versions share moves to the top and leaves the versions.
-fn hoist<'a>(versions: &mut [Parts<'a>]) -> Parts<'a> {
-    let mut top = Parts::default();
+/// Removes the fields that are identical in all versions and returns them.
+fn hoist_shared<'a>(versions: &mut [VersionFields<'a>]) -> VersionFields<'a> {
+    let mut top = VersionFields::default();
     let Some(first) = versions.first().copied() else { return top };
     if versions.iter().all(|v| v.validation == first.validation) {
         top.validation = first.validation;
@@ -93,18 +96,19 @@ fn hoist<'a>(versions: &mut [Parts<'a>]) -> Parts<'a> {
     top
 }
 
-/// `old` is what an update replaces: the rules of a version whose schema stays are not too
-/// expensive.
+/// Validates `spec`. On update, versions whose schema is the same as in `old` are exempt from the
+/// per-rule cost limit.
 pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
     let empty = Object::new();
     let spec = crd.get("spec").and_then(Value::as_object).unwrap_or(&empty);
     let path = Path::Root.child("spec");
     let mut errors = Vec::new();
-    group_and_scope(spec, &path, &mut errors);
+    validate_group_and_scope(spec, &path, &mut errors);
 
     let list = crate::crd::fields::versions(crd);
-    let mut versions: Vec<Parts<'_>> = list.iter().map(Parts::of).collect();
-    let top = hoist(&mut versions);
+    let mut versions: Vec<VersionFields<'_>> =
+        list.iter().map(VersionFields::from_version).collect();
+    let top = hoist_shared(&mut versions);
     let versions_path = path.child("versions");
     if top.schema().is_none() {
         for (i, _) in versions.iter().enumerate().filter(|(_, v)| v.schema().is_none()) {
@@ -114,33 +118,37 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
         }
     }
     let per_version_status = versions.iter().any(|v| v.subresources.is_some());
-    let effort = Effort::default();
+    let effort = CompileBudget::default();
     let mut seen = BTreeSet::new();
     let mut unique = true;
-    for (i, (version, parts)) in list.iter().zip(&versions).enumerate() {
+    for (i, (version, fields)) in list.iter().zip(&versions).enumerate() {
         let at = versions_path.index(i);
         let name = version["name"].as_str().unwrap_or("");
         unique &= seen.insert(name);
-        complain(forms::is_dns1035_label(name), &at.child("name"), name, &mut errors);
-        let status = if per_version_status { parts.has_status() } else { top.has_status() };
-        let (status, costs) = (Status { enabled: status }, costs(version, old));
-        let schema = Checked { status, costs, effort: &effort };
-        version_parts(version, parts, schema, &at, &mut errors);
+        push_invalid(forms::is_dns1035_label(name), &at.child("name"), name, &mut errors);
+        let status = if per_version_status { fields.has_status() } else { top.has_status() };
+        let (status, costs) = (StatusSubresource { enabled: status }, cost_limit_for(version, old));
+        let options = ValidationOptions { status, cost_limit: costs, effort: &effort };
+        validate_version(version, fields, options, &at, &mut errors);
     }
-    counts(list, unique, &versions_path, &mut errors);
-    required_names(spec, &path, &mut errors);
+    validate_version_list(list, unique, &versions_path, &mut errors);
+    validate_required_names(spec, &path, &mut errors);
 
-    let any_status = top.has_status() || versions.iter().any(Parts::has_status);
+    let any_status = top.has_status() || versions.iter().any(VersionFields::has_status);
     if let Some(schema) = top.schema() {
         let at = path.child("validation");
         let at = at.child("openAPIV3Schema");
-        // What all versions have in common stands for the first.
-        let costs = list.first().map_or(Costs::Judged, |version| costs(version, old));
-        let how = Checked { status: Status { enabled: any_status }, costs, effort: &effort };
-        errors.extend(validate_schema(schema, how, &at));
+        // The shared schema is treated as belonging to the first version.
+        let costs = list.first().map_or(CostLimit::Enforce, |version| cost_limit_for(version, old));
+        let options = ValidationOptions {
+            status: StatusSubresource { enabled: any_status },
+            cost_limit: costs,
+            effort: &effort,
+        };
+        errors.extend(validate_schema(schema, options, &at));
     }
-    subresources(top.subresources, &path.child("subresources"), &mut errors);
-    columns(top.columns, &path, &mut errors);
+    validate_subresources(top.subresources, &path.child("subresources"), &mut errors);
+    validate_columns(top.columns, &path, &mut errors);
     if !top.selectable.is_empty() {
         match top.schema() {
             None => errors.push(FieldError::invalid(
@@ -148,18 +156,19 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
                 "",
                 "may only be set when validations.schema is included",
             )),
-            Some(schema) => selectable(top.selectable, schema, &path, &mut errors),
+            Some(schema) => validate_selectable_fields(top.selectable, schema, &path, &mut errors),
         }
     }
     errors
 }
 
-/// What names the resource and its storage never changes; the rest not once it is served.
+/// Rejects changes to immutable fields. The group and plural are always immutable. The scope and
+/// kind become immutable once the CRD is established.
 pub fn validate_immutable(crd: &Object, old: &Object, errors: &mut Vec<FieldError>) {
-    let established = crate::crd::conditions::is_true(old, "Established");
+    let established = crate::crd::conditions::is_condition_true(old, "Established");
     let always: [&[&str]; 2] = [&["spec", "group"], &["spec", "names", "plural"]];
-    let served: [&[&str]; 2] = [&["spec", "scope"], &["spec", "names", "kind"]];
-    let fields = served.into_iter().filter(|_| established).chain(always);
+    let once_established: [&[&str]; 2] = [&["spec", "scope"], &["spec", "names", "kind"]];
+    let fields = once_established.into_iter().filter(|_| established).chain(always);
     for field in fields {
         let new = crd.text(field).unwrap_or("");
         if new != old.text(field).unwrap_or("") {
@@ -168,54 +177,60 @@ pub fn validate_immutable(crd: &Object, old: &Object, errors: &mut Vec<FieldErro
     }
 }
 
-/// `spec.names`, `status.acceptedNames`: their forms, where they are given.
+/// Validates the format of each name that is set in `spec.names` or `status.acceptedNames`.
 pub fn validate_names(names: &Object, path: &Path<'_>) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let text = |key: &str| names.text(&[key]).unwrap_or("");
     for key in ["plural", "singular"] {
         if !text(key).is_empty() {
-            complain(forms::is_dns1035_label(text(key)), &path.child(key), text(key), &mut errors);
+            push_invalid(
+                forms::is_dns1035_label(text(key)),
+                &path.child(key),
+                text(key),
+                &mut errors,
+            );
         }
     }
     for key in ["kind", "listKind"] {
-        let why = forms::is_dns1035_label(&text(key).to_lowercase());
-        if !text(key).is_empty() && !why.is_empty() {
-            let why = format!("may have mixed case, but should otherwise match: {}", why.join(","));
-            errors.push(FieldError::invalid(path.child(key), text(key), why));
+        let detail = forms::is_dns1035_label(&text(key).to_lowercase());
+        if !text(key).is_empty() && !detail.is_empty() {
+            let detail =
+                format!("may have mixed case, but should otherwise match: {}", detail.join(","));
+            errors.push(FieldError::invalid(path.child(key), text(key), detail));
         }
     }
     let list = |key: &str, errors: &mut Vec<FieldError>| {
-        let up = path.child(key);
+        let parent = path.child(key);
         let items = names.get(key).and_then(Value::as_array).into_iter().flatten();
         for (i, item) in items.enumerate() {
             let item = item.as_str().unwrap_or("");
-            complain(forms::is_dns1035_label(item), &up.index(i), item, errors);
+            push_invalid(forms::is_dns1035_label(item), &parent.index(i), item, errors);
         }
     };
     list("shortNames", &mut errors);
     if !text("kind").is_empty() && text("kind") == text("listKind") {
-        let why = "kind and listKind may not be the same";
-        errors.push(FieldError::invalid(path.child("listKind"), text("listKind"), why));
+        let detail = "kind and listKind may not be the same";
+        errors.push(FieldError::invalid(path.child("listKind"), text("listKind"), detail));
     }
     list("categories", &mut errors);
     errors
 }
 
-fn complain(why: Vec<String>, path: &Path<'_>, value: &str, errors: &mut Vec<FieldError>) {
-    if !why.is_empty() {
-        errors.push(FieldError::invalid(path, value, why.join(",")));
+fn push_invalid(messages: Vec<String>, path: &Path<'_>, value: &str, errors: &mut Vec<FieldError>) {
+    if !messages.is_empty() {
+        errors.push(FieldError::invalid(path, value, messages.join(",")));
     }
 }
 
-fn group_and_scope(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+fn validate_group_and_scope(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     let group = spec.text(&["group"]).unwrap_or("");
     if !KUBERNETES_GROUPS.contains(&group) {
-        let why = forms::is_dns1123_subdomain(group);
-        if !why.is_empty() {
-            errors.push(FieldError::invalid(path.child("group"), group, why.join(",")));
+        let detail = forms::is_dns1123_subdomain(group);
+        if !detail.is_empty() {
+            errors.push(FieldError::invalid(path.child("group"), group, detail.join(",")));
         } else if !group.contains('.') {
-            let why = "should be a domain with at least one dot";
-            errors.push(FieldError::invalid(path.child("group"), group, why));
+            let detail = "should be a domain with at least one dot";
+            errors.push(FieldError::invalid(path.child("group"), group, detail));
         }
     }
     match spec.text(&["scope"]).unwrap_or("") {
@@ -228,9 +243,14 @@ fn group_and_scope(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>)
     }
 }
 
-fn counts(list: &[Value], unique: bool, path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    // The internal form's names of the members, those that matter here.
-    let shown = || match list {
+fn validate_version_list(
+    list: &[Value],
+    unique: bool,
+    path: &Path<'_>,
+    errors: &mut Vec<FieldError>,
+) {
+    // Print only the relevant fields, using the names from Go's internal type.
+    let bad_value = || match list {
         [] => Value::Null,
         list => list
             .iter()
@@ -238,15 +258,15 @@ fn counts(list: &[Value], unique: bool, path: &Path<'_>, errors: &mut Vec<FieldE
             .collect(),
     };
     if !unique {
-        errors.push(FieldError::invalid(path, shown(), "must contain unique version names"));
+        errors.push(FieldError::invalid(path, bad_value(), "must contain unique version names"));
     }
     if list.iter().filter(|v| v["storage"] == true).count() != 1 {
-        let why = "must have exactly one version marked as storage version";
-        errors.push(FieldError::invalid(path, shown(), why));
+        let detail = "must have exactly one version marked as storage version";
+        errors.push(FieldError::invalid(path, bad_value(), detail));
     }
 }
 
-fn required_names(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+fn validate_required_names(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     let path = path.child("names");
     for key in ["plural", "singular", "kind", "listKind"] {
         if spec.text(&["names", key]).unwrap_or("").is_empty() {
@@ -258,47 +278,47 @@ fn required_names(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) 
     }
 }
 
-/// Whether the version's schema is that of the old CRD's version of the same name.
-fn costs(version: &Value, old: Option<&Object>) -> Costs {
+/// Skips the cost limit if the old CRD has a version with the same name and schema.
+fn cost_limit_for(version: &Value, old: Option<&Object>) -> CostLimit {
     let same = |other: &&Value| other["name"] == version["name"];
     let before = old.and_then(|old| crate::crd::fields::versions(old).iter().find(same));
     match before {
-        Some(before) if before.get("schema") == version.get("schema") => Costs::Known,
-        _ => Costs::Judged,
+        Some(before) if before.get("schema") == version.get("schema") => CostLimit::Skip,
+        _ => CostLimit::Enforce,
     }
 }
 
-fn version_parts(
+fn validate_version(
     version: &Value,
-    parts: &Parts<'_>,
-    how: Checked<'_>,
+    fields: &VersionFields<'_>,
+    options: ValidationOptions<'_>,
     path: &Path<'_>,
     errors: &mut Vec<FieldError>,
 ) {
     let warning = version.get("deprecationWarning").and_then(Value::as_str);
-    for why in deprecation(version["deprecated"] == true, warning) {
-        let shown = warning.unwrap_or("");
-        errors.push(FieldError::invalid(path.child("deprecationWarning"), shown, why));
+    for detail in validate_deprecation_warning(version["deprecated"] == true, warning) {
+        let bad_value = warning.unwrap_or("");
+        errors.push(FieldError::invalid(path.child("deprecationWarning"), bad_value, detail));
     }
-    if let Some(schema) = parts.schema() {
+    if let Some(schema) = fields.schema() {
         let at = path.child("schema");
-        errors.extend(validate_schema(schema, how, &at.child("openAPIV3Schema")));
+        errors.extend(validate_schema(schema, options, &at.child("openAPIV3Schema")));
     }
-    subresources(parts.subresources, &path.child("subresources"), errors);
-    columns(parts.columns, path, errors);
-    if !parts.selectable.is_empty() {
-        match parts.schema() {
+    validate_subresources(fields.subresources, &path.child("subresources"), errors);
+    validate_columns(fields.columns, path, errors);
+    if !fields.selectable.is_empty() {
+        match fields.schema() {
             None => errors.push(FieldError::invalid(
                 path.child("selectableFields"),
                 "",
                 "may only be set when `version.schema.openAPIV3Schema` is not included",
             )),
-            Some(schema) => selectable(parts.selectable, schema, path, errors),
+            Some(schema) => validate_selectable_fields(fields.selectable, schema, path, errors),
         }
     }
 }
 
-fn deprecation(deprecated: bool, warning: Option<&str>) -> Vec<String> {
+fn validate_deprecation_warning(deprecated: bool, warning: Option<&str>) -> Vec<String> {
     let Some(warning) = warning else { return Vec::new() };
     if !deprecated {
         return vec!["can only be set for deprecated versions".into()];
@@ -318,10 +338,10 @@ fn deprecation(deprecated: bool, warning: Option<&str>) -> Vec<String> {
     out
 }
 
-fn subresources(value: Option<&Value>, path: &Path<'_>, errors: &mut Vec<FieldError>) {
+fn validate_subresources(value: Option<&Value>, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     let Some(scale) = value.and_then(|s| s.get("scale")).and_then(Value::as_object) else { return };
     let text = |key: &str| scale.text(&[key]).unwrap_or("");
-    for (key, under) in [("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")] {
+    for (key, prefix) in [("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")] {
         let name = format!("scale.{key}");
         let at = path.child(&name);
         if text(key).is_empty() {
@@ -332,11 +352,11 @@ fn subresources(value: Option<&Value>, path: &Path<'_>, errors: &mut Vec<FieldEr
                 text(key),
                 "must be a simple json path starting with .",
             ));
-        } else if !text(key).starts_with(&format!("{under}.")) {
+        } else if !text(key).starts_with(&format!("{prefix}.")) {
             errors.push(FieldError::invalid(
                 at,
                 text(key),
-                format!("should be a json path under {under}"),
+                format!("should be a json path under {prefix}"),
             ));
         }
     }
@@ -358,17 +378,17 @@ fn subresources(value: Option<&Value>, path: &Path<'_>, errors: &mut Vec<FieldEr
     }
 }
 
-/// How many columns a table of custom resources has. Each is looked up in each object.
+/// The maximum number of printer columns. Every column is evaluated for every object in a table.
 const COLUMNS_MAX: usize = 200;
 
-fn columns(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    let up = path.child("additionalPrinterColumns");
+fn validate_columns(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError>) {
+    let parent = path.child("additionalPrinterColumns");
     if list.len() > COLUMNS_MAX {
-        errors.push(FieldError::too_many(up, list.len(), COLUMNS_MAX));
+        errors.push(FieldError::too_many(parent, list.len(), COLUMNS_MAX));
         return;
     }
     for (i, column) in list.iter().enumerate() {
-        let at = up.index(i);
+        let at = parent.index(i);
         let text = |key: &str| column[key].as_str().unwrap_or("");
         if text("name").is_empty() {
             errors.push(FieldError::required(at.child("name"), ""));
@@ -380,49 +400,55 @@ fn columns(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError>) {
             errors.push(FieldError::invalid(at.child("type"), text("type"), types()));
         }
         if !text("format").is_empty() && !COLUMN_FORMATS.contains(&text("format")) {
-            let why = format!("must be one of {}", COLUMN_FORMATS.join(","));
-            errors.push(FieldError::invalid(at.child("format"), text("format"), why));
+            let detail = format!("must be one of {}", COLUMN_FORMATS.join(","));
+            errors.push(FieldError::invalid(at.child("format"), text("format"), detail));
         }
         if text("jsonPath").is_empty() {
             errors.push(FieldError::required(at.child("JSONPath"), ""));
         } else if !text("jsonPath").starts_with('.') {
-            let why = "must be a simple json path starting with .";
-            errors.push(FieldError::invalid(at.child("JSONPath"), text("jsonPath"), why));
+            let detail = "must be a simple json path starting with .";
+            errors.push(FieldError::invalid(at.child("JSONPath"), text("jsonPath"), detail));
         }
     }
 }
 
-fn selectable(list: &[Value], schema: &Value, path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    let up = path.child("selectableFields");
+fn validate_selectable_fields(
+    list: &[Value],
+    schema: &Value,
+    path: &Path<'_>,
+    errors: &mut Vec<FieldError>,
+) {
+    let parent = path.child("selectableFields");
     let mut seen = BTreeSet::new();
     for (i, field) in list.iter().enumerate() {
-        let at = up.index(i);
+        let at = parent.index(i);
         let at = at.child("jsonPath");
         let text = field["jsonPath"].as_str().unwrap_or("");
         if text.is_empty() {
             errors.push(FieldError::required(at, ""));
             continue;
         }
-        let found = match valid_field_path(text, schema, field_path::Arrays::Forbidden) {
-            Ok(found) => found,
-            Err(why) => {
-                errors.push(FieldError::invalid(at, text, format!("is an invalid path: {why}")));
+        let resolved = match resolve_field_path(text, schema, field_path::ArrayNotation::Forbidden)
+        {
+            Ok(resolved) => resolved,
+            Err(detail) => {
+                errors.push(FieldError::invalid(at, text, format!("is an invalid path: {detail}")));
                 continue;
             }
         };
-        if found.path.first().is_some_and(|first| first == "metadata") {
+        if resolved.path.first().is_some_and(|first| first == "metadata") {
             errors.push(FieldError::invalid(at, text, "must not point to fields in metadata"));
         }
-        if !matches!(found.schema["type"].as_str(), Some("string" | "boolean" | "integer")) {
-            let why = "must point to a field of type string, boolean or integer. Enum string fields and \
+        if !matches!(resolved.schema["type"].as_str(), Some("string" | "boolean" | "integer")) {
+            let detail = "must point to a field of type string, boolean or integer. Enum string fields and \
                        strings with formats are allowed.";
-            errors.push(FieldError::invalid(at, text, why));
+            errors.push(FieldError::invalid(at, text, detail));
         }
-        if !seen.insert(found.path) {
+        if !seen.insert(resolved.path) {
             errors.push(FieldError::duplicate(at, text));
         }
     }
     if seen.len() > SELECTABLE_MAX {
-        errors.push(FieldError::too_many(up, seen.len(), SELECTABLE_MAX));
+        errors.push(FieldError::too_many(parent, seen.len(), SELECTABLE_MAX));
     }
 }

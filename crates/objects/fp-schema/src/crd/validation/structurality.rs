@@ -1,5 +1,7 @@
-//! Whether a schema is structural: what has a value is given a type outside of the junctors, which
-//! only restrict it (`apiserver/schema/validation.go`, `complete.go`).
+//! Checks that a schema is structural (`apiserver/schema/validation.go`, `complete.go`).
+//!
+//! Every field must declare its type outside the logical junctors (`allOf`, `anyOf`, `oneOf` and
+//! `not`), which may only add value constraints.
 
 use fp_go::regexp::Patterns;
 use fp_object::field::{FieldError, Path};
@@ -15,23 +17,23 @@ enum Level {
     Field,
 }
 
-/// The errors, sorted by their text. `patterns` is for all schemas of a definition.
+/// Returns the violations, sorted by message. `patterns` is shared by all schemas of a definition.
 pub fn validate(schema: &Object, patterns: &Patterns, path: &Path<'_>) -> Vec<FieldError> {
-    let mut found = Found { errors: Vec::new(), patterns };
-    invariants(schema, Level::Root, path, &mut found);
-    let mut errors = found.errors;
-    completeness(schema, Some(schema), path, path, &mut errors);
+    let mut violations = Violations { errors: Vec::new(), patterns };
+    check_invariants(schema, Level::Root, path, &mut violations);
+    let mut errors = violations.errors;
+    check_completeness(schema, Some(schema), path, path, &mut errors);
     errors.sort_by_cached_key(FieldError::to_string);
     errors
 }
 
-/// What a walk has found, and what the patterns ahead may still weigh.
-struct Found<'a> {
+/// The errors collected so far, and the cache used to compile patterns.
+struct Violations<'a> {
     errors: Vec<FieldError>,
     patterns: &'a Patterns,
 }
 
-impl Found<'_> {
+impl Violations<'_> {
     fn push(&mut self, error: FieldError) {
         self.errors.push(error);
     }
@@ -45,136 +47,154 @@ fn text<'a>(schema: &'a Object, key: &str) -> &'a str {
     schema.get(key).and_then(Value::as_str).unwrap_or("")
 }
 
-fn sub<'a>(schema: &'a Object, key: &str) -> Option<&'a Object> {
+fn subschema<'a>(schema: &'a Object, key: &str) -> Option<&'a Object> {
     schema.get(key).and_then(Value::as_object)
 }
 
-/// `additionalProperties` when it is a schema.
+/// Returns `additionalProperties` if it is a schema.
 fn additional(schema: &Object) -> Option<&Object> {
-    sub(schema, "additionalProperties")
+    subschema(schema, "additionalProperties")
 }
 
 fn properties(schema: &Object) -> impl Iterator<Item = (&String, &Object)> {
-    sub(schema, "properties").into_iter().flatten().filter_map(|(k, v)| Some((k, v.as_object()?)))
+    subschema(schema, "properties")
+        .into_iter()
+        .flatten()
+        .filter_map(|(k, v)| Some((k, v.as_object()?)))
 }
 
-fn list<'a>(schema: &'a Object, key: &str) -> impl Iterator<Item = (usize, &'a Object)> {
+fn subschemas<'a>(schema: &'a Object, key: &str) -> impl Iterator<Item = (usize, &'a Object)> {
     let list = schema.get(key).and_then(Value::as_array).into_iter().flatten();
     list.enumerate().filter_map(|(i, v)| Some((i, v.as_object()?)))
 }
 
-fn invariants(schema: &Object, level: Level, path: &Path<'_>, found: &mut Found<'_>) {
+fn check_invariants(
+    schema: &Object,
+    level: Level,
+    path: &Path<'_>,
+    violations: &mut Violations<'_>,
+) {
     if canceled::is_set() {
         return;
     }
     let kind = text(schema, "type");
-    match sub(schema, "items") {
-        Some(items) => invariants(items, Level::Item, &path.child("items"), found),
+    match subschema(schema, "items") {
+        Some(items) => check_invariants(items, Level::Item, &path.child("items"), violations),
         None if kind == "array" => {
-            found.push(FieldError::required(path.child("items"), "must be specified"));
+            violations.push(FieldError::required(path.child("items"), "must be specified"));
         }
         None => {}
     }
-    let up = path.child("properties");
+    let parent = path.child("properties");
     for (name, child) in properties(schema) {
-        invariants(child, Level::Field, &up.key(name), found);
+        check_invariants(child, Level::Field, &parent.key(name), violations);
     }
     let embedded = flag(schema, "x-kubernetes-embedded-resource");
     if schema.get("additionalProperties").is_some_and(|v| !v.is_null()) {
         let at = path.child("additionalProperties");
         if level == Level::Root {
-            found.push(FieldError::forbidden(at, "must not be used at the root"));
+            violations.push(FieldError::forbidden(at, "must not be used at the root"));
         }
         if let Some(child) = additional(schema) {
-            invariants(child, Level::Field, &at, found);
+            check_invariants(child, Level::Field, &at, violations);
         }
         if embedded {
-            let why = "must not be used if x-kubernetes-embedded-resource is set";
-            found.push(FieldError::forbidden(at, why));
+            let detail = "must not be used if x-kubernetes-embedded-resource is set";
+            violations.push(FieldError::forbidden(at, detail));
         }
     }
-    extensions(schema, path, found);
-    junctors(schema, level, path, found);
-    types(schema, kind, embedded, level, path, found);
-    metadata(schema, embedded, level, path, found);
+    check_extensions(schema, path, violations);
+    check_junctors(schema, level, path, violations);
+    check_type(schema, kind, embedded, level, path, violations);
+    check_metadata(schema, embedded, level, path, violations);
 }
 
-fn extensions(schema: &Object, path: &Path<'_>, found: &mut Found<'_>) {
+fn check_extensions(schema: &Object, path: &Path<'_>, violations: &mut Violations<'_>) {
     if !flag(schema, "x-kubernetes-int-or-string") {
         return;
     }
     for key in ["x-kubernetes-preserve-unknown-fields", "x-kubernetes-embedded-resource"] {
         if flag(schema, key) {
-            let why = "must be false if x-kubernetes-int-or-string is true";
-            found.push(FieldError::invalid(path.child(key), true, why));
+            let detail = "must be false if x-kubernetes-int-or-string is true";
+            violations.push(FieldError::invalid(path.child(key), true, detail));
         }
     }
 }
 
-fn types(
+fn check_type(
     schema: &Object,
     kind: &str,
     embedded: bool,
     level: Level,
     path: &Path<'_>,
-    found: &mut Found<'_>,
+    violations: &mut Violations<'_>,
 ) {
     let at = path.child("type");
-    let free = flag(schema, "x-kubernetes-int-or-string")
+    let type_is_optional = flag(schema, "x-kubernetes-int-or-string")
         || flag(schema, "x-kubernetes-preserve-unknown-fields");
     if embedded && kind != "object" {
-        let why = "must be object if x-kubernetes-embedded-resource is true";
-        found.push(match kind {
-            "" => FieldError::required(at, why),
-            kind => FieldError::invalid(at, kind, why),
+        let detail = "must be object if x-kubernetes-embedded-resource is true";
+        violations.push(match kind {
+            "" => FieldError::required(at, detail),
+            kind => FieldError::invalid(at, kind, detail),
         });
-    } else if kind.is_empty() && !free {
-        let why = match level {
+    } else if kind.is_empty() && !type_is_optional {
+        let detail = match level {
             Level::Root => "must not be empty at the root",
             Level::Item => "must not be empty for specified array items",
             Level::Field => "must not be empty for specified object fields",
         };
-        found.push(FieldError::required(at, why));
+        violations.push(FieldError::required(at, detail));
     }
     if level == Level::Root && !kind.is_empty() && kind != "object" {
-        found.push(FieldError::invalid(at, kind, "must be object at the root"));
+        violations.push(FieldError::invalid(at, kind, "must be object at the root"));
     }
 }
 
-/// `apiVersion`, `kind` and `metadata` have fixed types, and metadata of the root may restrict only
-/// the name.
-fn metadata(schema: &Object, embedded: bool, level: Level, path: &Path<'_>, found: &mut Found<'_>) {
+/// Checks the types of `apiVersion`, `kind` and `metadata`. At the root, `metadata` may only
+/// constrain `name` and `generateName`.
+fn check_metadata(
+    schema: &Object,
+    embedded: bool,
+    level: Level,
+    path: &Path<'_>,
+    violations: &mut Violations<'_>,
+) {
     let resource = level == Level::Root || embedded;
-    let up = path.child("properties");
-    let names = sub(schema, "properties");
-    let property = |name: &str| names.and_then(|p| sub(p, name));
+    let parent = path.child("properties");
+    let names = subschema(schema, "properties");
+    let property = |name: &str| names.and_then(|p| subschema(p, name));
     for name in ["kind", "apiVersion"] {
         let Some(child) = property(name).filter(|c| resource && text(c, "type") != "string") else {
             continue;
         };
-        let at = up.key(name);
-        found.push(FieldError::invalid(at.child("type"), text(child, "type"), "must be string"));
+        let at = parent.key(name);
+        violations.push(FieldError::invalid(
+            at.child("type"),
+            text(child, "type"),
+            "must be string",
+        ));
     }
     if let Some(child) = property("metadata") {
-        let at = up.key("metadata");
+        let at = parent.key("metadata");
         if resource && text(child, "type") != "object" {
-            found.push(FieldError::invalid(
+            violations.push(FieldError::invalid(
                 at.child("type"),
                 text(child, "type"),
                 "must be object",
             ));
         }
         if level == Level::Root && !is_plain_metadata(child) {
-            let why = "must not specify anything other than name and generateName, but metadata is \
+            let detail = "must not specify anything other than name and generateName, but metadata is \
                        implicitly specified";
-            found.push(FieldError::forbidden(at, why));
+            violations.push(FieldError::forbidden(at, detail));
         }
     }
     let empty = names.is_none_or(Object::is_empty);
     if embedded && !flag(schema, "x-kubernetes-preserve-unknown-fields") && empty {
-        let why = "must not be empty if x-kubernetes-embedded-resource is true without \
+        let detail = "must not be empty if x-kubernetes-embedded-resource is true without \
                    x-kubernetes-preserve-unknown-fields";
-        found.push(FieldError::required(up, why));
+        violations.push(FieldError::required(parent, detail));
     }
 }
 
@@ -193,61 +213,68 @@ fn is_plain_metadata(schema: &Object) -> bool {
     })
 }
 
-/// The one place where a junctor may name types: `x-kubernetes-int-or-string`.
+/// Returns whether `list` is the `anyOf` of `x-kubernetes-int-or-string`, the only junctor that may
+/// specify types.
 fn is_int_or_string(list: Option<&Value>) -> bool {
     list.is_some_and(|list| *list == json!([{"type": "integer"}, {"type": "string"}]))
 }
 
-fn junctors(schema: &Object, level: Level, path: &Path<'_>, found: &mut Found<'_>) {
-    let skip_any = is_int_or_string(schema.get("anyOf"));
-    restrictions(schema, skip_any, level, path, found);
+fn check_junctors(schema: &Object, level: Level, path: &Path<'_>, violations: &mut Violations<'_>) {
+    let skip_any_of = is_int_or_string(schema.get("anyOf"));
+    check_value_validations(schema, skip_any_of, level, path, violations);
 }
 
-fn restrictions(
+fn check_value_validations(
     schema: &Object,
-    skip_any: bool,
+    skip_any_of: bool,
     level: Level,
     path: &Path<'_>,
-    found: &mut Found<'_>,
+    violations: &mut Violations<'_>,
 ) {
-    if !skip_any {
-        let up = path.child("anyOf");
-        for (i, child) in list(schema, "anyOf") {
-            nested(child, false, level, &up.index(i), found);
+    if !skip_any_of {
+        let parent = path.child("anyOf");
+        for (i, child) in subschemas(schema, "anyOf") {
+            check_nested(child, false, level, &parent.index(i), violations);
         }
     }
-    let up = path.child("allOf");
-    for (i, child) in list(schema, "allOf") {
+    let parent = path.child("allOf");
+    for (i, child) in subschemas(schema, "allOf") {
         let skip = i == 0 && is_int_or_string(child.get("anyOf"));
-        nested(child, skip, level, &up.index(i), found);
+        check_nested(child, skip, level, &parent.index(i), violations);
     }
-    let up = path.child("oneOf");
-    for (i, child) in list(schema, "oneOf") {
-        nested(child, false, level, &up.index(i), found);
+    let parent = path.child("oneOf");
+    for (i, child) in subschemas(schema, "oneOf") {
+        check_nested(child, false, level, &parent.index(i), violations);
     }
-    if let Some(child) = sub(schema, "not") {
-        nested(child, false, level, &path.child("not"), found);
+    if let Some(child) = subschema(schema, "not") {
+        check_nested(child, false, level, &path.child("not"), violations);
     }
     let text = text(schema, "pattern");
-    // Once the budget is spent, that has been told.
-    if text.is_empty() || found.patterns.budget().is_spent() {
+    // An exhausted budget has already been reported.
+    if text.is_empty() || violations.patterns.budget().is_exhausted() {
         return;
     }
-    if let Err(why) = found.patterns.compile(text) {
-        let why = format!("must be a valid regular expression, but isn't: {why}");
-        found.push(FieldError::invalid(path.child("pattern"), text, why));
+    if let Err(detail) = violations.patterns.compile(text) {
+        let detail = format!("must be a valid regular expression, but isn't: {detail}");
+        violations.push(FieldError::invalid(path.child("pattern"), text, detail));
     }
 }
 
-/// A schema under a junctor restricts values; it says nothing of their structure.
-fn nested(schema: &Object, skip_any: bool, level: Level, path: &Path<'_>, found: &mut Found<'_>) {
-    restrictions(schema, skip_any, level, path, found);
-    if let Some(items) = sub(schema, "items") {
-        nested(items, false, level, &path.child("items"), found);
+/// Checks that a schema inside a junctor only constrains values and does not define structure.
+fn check_nested(
+    schema: &Object,
+    skip_any_of: bool,
+    level: Level,
+    path: &Path<'_>,
+    violations: &mut Violations<'_>,
+) {
+    check_value_validations(schema, skip_any_of, level, path, violations);
+    if let Some(items) = subschema(schema, "items") {
+        check_nested(items, false, level, &path.child("items"), violations);
     }
-    let up = path.child("properties");
+    let parent = path.child("properties");
     for (name, child) in properties(schema) {
-        nested(child, false, Level::Field, &up.key(name), found);
+        check_nested(child, false, Level::Field, &parent.key(name), violations);
     }
     const FORBIDDEN: [(&str, &str); 13] = [
         ("type", "must be empty to be structural"),
@@ -264,7 +291,7 @@ fn nested(schema: &Object, skip_any: bool, level: Level, path: &Path<'_>, found:
         ("x-kubernetes-map-type", "must be undefined to be structural"),
         ("x-kubernetes-validations", "must be empty to be structural"),
     ];
-    for (key, why) in FORBIDDEN {
+    for (key, detail) in FORBIDDEN {
         let set = match schema.get(key) {
             None | Some(Value::Null | Value::Bool(false)) => false,
             Some(Value::String(text)) => !text.is_empty(),
@@ -272,60 +299,66 @@ fn nested(schema: &Object, skip_any: bool, level: Level, path: &Path<'_>, found:
             Some(_) => true,
         };
         if set {
-            found.push(FieldError::forbidden(path.child(key), why));
+            violations.push(FieldError::forbidden(path.child(key), detail));
         }
     }
-    if sub(schema, "properties").is_some_and(|p| p.contains_key("metadata")) {
-        found.push(FieldError::forbidden(
-            up.key("metadata"),
+    if subschema(schema, "properties").is_some_and(|p| p.contains_key("metadata")) {
+        violations.push(FieldError::forbidden(
+            parent.key("metadata"),
             "must not be specified in a nested context",
         ));
     }
 }
 
-/// What a junctor restricts is specified outside of it.
-fn completeness(
+/// Checks that every field constrained by a junctor is also specified outside of it.
+fn check_completeness(
     schema: &Object,
     structure: Option<&Object>,
     at: &Path<'_>,
     path: &Path<'_>,
     errors: &mut Vec<FieldError>,
 ) {
-    if let Some(child) = sub(schema, "not") {
-        nested_completeness(child, structure, at, &path.child("not"), errors);
+    if let Some(child) = subschema(schema, "not") {
+        check_nested_completeness(child, structure, at, &path.child("not"), errors);
     }
     for key in ["allOf", "anyOf", "oneOf"] {
-        let up = path.child(key);
-        for (i, child) in list(schema, key) {
-            nested_completeness(child, structure, at, &up.index(i), errors);
+        let parent = path.child(key);
+        for (i, child) in subschemas(schema, key) {
+            check_nested_completeness(child, structure, at, &parent.index(i), errors);
         }
     }
 }
 
-fn nested_completeness(
+fn check_nested_completeness(
     schema: &Object,
     structure: Option<&Object>,
     at: &Path<'_>,
     path: &Path<'_>,
     errors: &mut Vec<FieldError>,
 ) {
-    let Some(known) = structure else {
+    let Some(outer) = structure else {
         errors.push(FieldError::required(at, format!("because it is defined in {path}")));
         return;
     };
-    completeness(schema, structure, at, path, errors);
-    if let Some(items) = sub(schema, "items") {
-        nested_completeness(
+    check_completeness(schema, structure, at, path, errors);
+    if let Some(items) = subschema(schema, "items") {
+        check_nested_completeness(
             items,
-            sub(known, "items"),
+            subschema(outer, "items"),
             &at.child("items"),
             &path.child("items"),
             errors,
         );
     }
-    let (at_up, path_up) = (at.child("properties"), path.child("properties"));
+    let (outer_properties, nested_properties) = (at.child("properties"), path.child("properties"));
     for (name, child) in properties(schema) {
-        let structure = sub(known, "properties").and_then(|p| sub(p, name));
-        nested_completeness(child, structure, &at_up.key(name), &path_up.key(name), errors);
+        let structure = subschema(outer, "properties").and_then(|p| subschema(p, name));
+        check_nested_completeness(
+            child,
+            structure,
+            &outer_properties.key(name),
+            &nested_properties.key(name),
+            errors,
+        );
     }
 }

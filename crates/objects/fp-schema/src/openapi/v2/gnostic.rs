@@ -1,204 +1,211 @@
-//! A v2 document in the protobuf form of gnostic (`gnostic-models/openapiv2/OpenAPIv2.proto`),
-//! which kubectl asks for.
+//! Encodes a v2 document in the gnostic protobuf format that kubectl requests
+//! (`gnostic-models/openapiv2/OpenAPIv2.proto`).
 //!
-//! What a schema may hold beyond Swagger goes as vendor extensions, each a text of YAML.
+//! Members starting with `x-` are encoded as vendor extensions with YAML values.
 
 use fp_object::proto::wire::{put_bytes, put_int, put_nested, put_tag};
 use fp_object::{Object, Value, yaml};
 
-/// How a member is written.
-enum Form {
-    Text,
-    Flag,
+/// The protobuf encoding of a member.
+enum Encoding {
+    String,
+    Bool,
     Int,
     Float,
-    Texts,
+    StringList,
     /// Any value, as YAML.
     Any,
-    Anys,
+    AnyList,
     Message(&'static Message),
-    Messages(&'static Message),
+    MessageList(&'static Message),
     /// `true`, `false` or a schema.
-    SchemaOrFlag,
-    /// A list of texts in a message.
-    TextsInside,
-    /// A schema as the one item of a list in a message.
-    SchemaInside,
-    /// Members by name, each at this tag in a message of name (1) and value (2).
-    Named(u32, &'static Message),
+    SchemaOrBool,
+    /// A list of strings in a wrapper message.
+    WrappedStrings,
+    /// A schema, as a single-item list in a wrapper message.
+    WrappedSchema,
+    /// A map. Each entry is written under this tag as a `{name = 1, value = 2}` message.
+    Map(u32, &'static Message),
     Parameters,
     Security,
     SecurityDefinitions,
 }
 
 struct Message {
-    /// By the order of their tags.
-    fields: &'static [(&'static str, u32, Form)],
+    /// The name, tag and encoding of each field, in tag order.
+    fields: &'static [(&'static str, u32, Encoding)],
     /// The tag of vendor extensions.
     extensions: u32,
 }
 
 static DOCUMENT: Message = Message {
     fields: &[
-        ("swagger", 1, Form::Text),
-        ("info", 2, Form::Message(&INFO)),
-        ("paths", 8, Form::Named(2, &PATH_ITEM)),
-        ("definitions", 9, Form::Named(1, &SCHEMA)),
-        ("parameters", 10, Form::Named(1, &PARAMETER)),
-        ("security", 12, Form::Security),
-        ("securityDefinitions", 13, Form::SecurityDefinitions),
+        ("swagger", 1, Encoding::String),
+        ("info", 2, Encoding::Message(&INFO)),
+        ("paths", 8, Encoding::Map(2, &PATH_ITEM)),
+        ("definitions", 9, Encoding::Map(1, &SCHEMA)),
+        ("parameters", 10, Encoding::Map(1, &PARAMETER)),
+        ("security", 12, Encoding::Security),
+        ("securityDefinitions", 13, Encoding::SecurityDefinitions),
     ],
     extensions: 16,
 };
 
 static INFO: Message = Message {
-    fields: &[("title", 1, Form::Text), ("version", 2, Form::Text), ("description", 3, Form::Text)],
+    fields: &[
+        ("title", 1, Encoding::String),
+        ("version", 2, Encoding::String),
+        ("description", 3, Encoding::String),
+    ],
     extensions: 7,
 };
 
 static PATH_ITEM: Message = Message {
     fields: &[
-        ("get", 2, Form::Message(&OPERATION)),
-        ("put", 3, Form::Message(&OPERATION)),
-        ("post", 4, Form::Message(&OPERATION)),
-        ("delete", 5, Form::Message(&OPERATION)),
-        ("options", 6, Form::Message(&OPERATION)),
-        ("head", 7, Form::Message(&OPERATION)),
-        ("patch", 8, Form::Message(&OPERATION)),
-        ("parameters", 9, Form::Parameters),
+        ("get", 2, Encoding::Message(&OPERATION)),
+        ("put", 3, Encoding::Message(&OPERATION)),
+        ("post", 4, Encoding::Message(&OPERATION)),
+        ("delete", 5, Encoding::Message(&OPERATION)),
+        ("options", 6, Encoding::Message(&OPERATION)),
+        ("head", 7, Encoding::Message(&OPERATION)),
+        ("patch", 8, Encoding::Message(&OPERATION)),
+        ("parameters", 9, Encoding::Parameters),
     ],
     extensions: 10,
 };
 
 static OPERATION: Message = Message {
     fields: &[
-        ("tags", 1, Form::Texts),
-        ("summary", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("operationId", 5, Form::Text),
-        ("produces", 6, Form::Texts),
-        ("consumes", 7, Form::Texts),
-        ("parameters", 8, Form::Parameters),
-        ("responses", 9, Form::Named(1, &RESPONSE_VALUE)),
-        ("schemes", 10, Form::Texts),
+        ("tags", 1, Encoding::StringList),
+        ("summary", 2, Encoding::String),
+        ("description", 3, Encoding::String),
+        ("operationId", 5, Encoding::String),
+        ("produces", 6, Encoding::StringList),
+        ("consumes", 7, Encoding::StringList),
+        ("parameters", 8, Encoding::Parameters),
+        ("responses", 9, Encoding::Map(1, &RESPONSE_VALUE)),
+        ("schemes", 10, Encoding::StringList),
     ],
     extensions: 13,
 };
 
-/// A response within the choice of one or a reference to one.
+/// The response variant of the `oneof` between a response and a reference.
 static RESPONSE_VALUE: Message =
-    Message { fields: &[("", 1, Form::Message(&RESPONSE))], extensions: 0 };
+    Message { fields: &[("", 1, Encoding::Message(&RESPONSE))], extensions: 0 };
 
 static RESPONSE: Message = Message {
-    fields: &[("description", 1, Form::Text), ("schema", 2, Form::Message(&SCHEMA_ITEM))],
+    fields: &[("description", 1, Encoding::String), ("schema", 2, Encoding::Message(&SCHEMA_ITEM))],
     extensions: 5,
 };
 
-/// A schema within the choice of one or a file.
-static SCHEMA_ITEM: Message = Message { fields: &[("", 1, Form::Message(&SCHEMA))], extensions: 0 };
+/// The schema variant of the `oneof` between a schema and a file.
+static SCHEMA_ITEM: Message =
+    Message { fields: &[("", 1, Encoding::Message(&SCHEMA))], extensions: 0 };
 
-/// A shared parameter, or one of an operation: by `in` of the body, or not.
-static PARAMETER: Message = Message { fields: &[("", 0, Form::Parameters)], extensions: 0 };
+/// A body or non-body parameter, depending on its `in` member.
+static PARAMETER: Message = Message { fields: &[("", 0, Encoding::Parameters)], extensions: 0 };
 
-static REFERENCE: Message = Message { fields: &[("$ref", 1, Form::Text)], extensions: 0 };
+static REFERENCE: Message = Message { fields: &[("$ref", 1, Encoding::String)], extensions: 0 };
 
 static BODY_PARAMETER: Message = Message {
     fields: &[
-        ("description", 1, Form::Text),
-        ("name", 2, Form::Text),
-        ("in", 3, Form::Text),
-        ("required", 4, Form::Flag),
-        ("schema", 5, Form::Message(&SCHEMA)),
+        ("description", 1, Encoding::String),
+        ("name", 2, Encoding::String),
+        ("in", 3, Encoding::String),
+        ("required", 4, Encoding::Bool),
+        ("schema", 5, Encoding::Message(&SCHEMA)),
     ],
     extensions: 6,
 };
 
 static QUERY_PARAMETER: Message = Message {
     fields: &[
-        ("required", 1, Form::Flag),
-        ("in", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("name", 4, Form::Text),
-        ("type", 6, Form::Text),
-        ("format", 7, Form::Text),
-        ("uniqueItems", 20, Form::Flag),
+        ("required", 1, Encoding::Bool),
+        ("in", 2, Encoding::String),
+        ("description", 3, Encoding::String),
+        ("name", 4, Encoding::String),
+        ("type", 6, Encoding::String),
+        ("format", 7, Encoding::String),
+        ("uniqueItems", 20, Encoding::Bool),
     ],
     extensions: 23,
 };
 
 static PATH_PARAMETER: Message = Message {
     fields: &[
-        ("required", 1, Form::Flag),
-        ("in", 2, Form::Text),
-        ("description", 3, Form::Text),
-        ("name", 4, Form::Text),
-        ("type", 5, Form::Text),
-        ("format", 6, Form::Text),
-        ("uniqueItems", 19, Form::Flag),
+        ("required", 1, Encoding::Bool),
+        ("in", 2, Encoding::String),
+        ("description", 3, Encoding::String),
+        ("name", 4, Encoding::String),
+        ("type", 5, Encoding::String),
+        ("format", 6, Encoding::String),
+        ("uniqueItems", 19, Encoding::Bool),
     ],
     extensions: 22,
 };
 
 static API_KEY: Message = Message {
     fields: &[
-        ("type", 1, Form::Text),
-        ("name", 2, Form::Text),
-        ("in", 3, Form::Text),
-        ("description", 4, Form::Text),
+        ("type", 1, Encoding::String),
+        ("name", 2, Encoding::String),
+        ("in", 3, Encoding::String),
+        ("description", 4, Encoding::String),
     ],
     extensions: 5,
 };
 
-static EXTERNAL_DOCS: Message =
-    Message { fields: &[("description", 1, Form::Text), ("url", 2, Form::Text)], extensions: 3 };
+static EXTERNAL_DOCS: Message = Message {
+    fields: &[("description", 1, Encoding::String), ("url", 2, Encoding::String)],
+    extensions: 3,
+};
 
 static SCHEMA: Message = Message {
     fields: &[
-        ("$ref", 1, Form::Text),
-        ("format", 2, Form::Text),
-        ("title", 3, Form::Text),
-        ("description", 4, Form::Text),
-        ("default", 5, Form::Any),
-        ("multipleOf", 6, Form::Float),
-        ("maximum", 7, Form::Float),
-        ("exclusiveMaximum", 8, Form::Flag),
-        ("minimum", 9, Form::Float),
-        ("exclusiveMinimum", 10, Form::Flag),
-        ("maxLength", 11, Form::Int),
-        ("minLength", 12, Form::Int),
-        ("pattern", 13, Form::Text),
-        ("maxItems", 14, Form::Int),
-        ("minItems", 15, Form::Int),
-        ("uniqueItems", 16, Form::Flag),
-        ("maxProperties", 17, Form::Int),
-        ("minProperties", 18, Form::Int),
-        ("required", 19, Form::Texts),
-        ("enum", 20, Form::Anys),
-        ("additionalProperties", 21, Form::SchemaOrFlag),
-        ("type", 22, Form::TextsInside),
-        ("items", 23, Form::SchemaInside),
-        ("allOf", 24, Form::Messages(&SCHEMA)),
-        ("properties", 25, Form::Named(1, &SCHEMA)),
-        ("externalDocs", 29, Form::Message(&EXTERNAL_DOCS)),
-        ("example", 30, Form::Any),
+        ("$ref", 1, Encoding::String),
+        ("format", 2, Encoding::String),
+        ("title", 3, Encoding::String),
+        ("description", 4, Encoding::String),
+        ("default", 5, Encoding::Any),
+        ("multipleOf", 6, Encoding::Float),
+        ("maximum", 7, Encoding::Float),
+        ("exclusiveMaximum", 8, Encoding::Bool),
+        ("minimum", 9, Encoding::Float),
+        ("exclusiveMinimum", 10, Encoding::Bool),
+        ("maxLength", 11, Encoding::Int),
+        ("minLength", 12, Encoding::Int),
+        ("pattern", 13, Encoding::String),
+        ("maxItems", 14, Encoding::Int),
+        ("minItems", 15, Encoding::Int),
+        ("uniqueItems", 16, Encoding::Bool),
+        ("maxProperties", 17, Encoding::Int),
+        ("minProperties", 18, Encoding::Int),
+        ("required", 19, Encoding::StringList),
+        ("enum", 20, Encoding::AnyList),
+        ("additionalProperties", 21, Encoding::SchemaOrBool),
+        ("type", 22, Encoding::WrappedStrings),
+        ("items", 23, Encoding::WrappedSchema),
+        ("allOf", 24, Encoding::MessageList(&SCHEMA)),
+        ("properties", 25, Encoding::Map(1, &SCHEMA)),
+        ("externalDocs", 29, Encoding::Message(&EXTERNAL_DOCS)),
+        ("example", 30, Encoding::Any),
     ],
     extensions: 31,
 };
 
-/// The document's bytes. Members of a wrong type are left out. Schemas nest no deeper than
-/// [`crate::structural::MAX_DEPTH`], so that the recursion is bounded.
+/// Encodes a document, omitting members of the wrong type. Recursion is bounded because schemas
+/// nest at most [`crate::structural::MAX_DEPTH`] levels deep.
 pub fn encode(document: &Value) -> Vec<u8> {
     let mut out = Vec::new();
-    message(&DOCUMENT, document, &mut out);
+    write_message(&DOCUMENT, document, &mut out);
     out
 }
 
-fn message(message: &Message, value: &Value, out: &mut Vec<u8>) {
-    for (name, tag, form) in message.fields {
-        // A choice is written as the one thing that it can be here.
+fn write_message(message: &Message, value: &Value, out: &mut Vec<u8>) {
+    for (name, tag, encoding) in message.fields {
+        // An empty name marks a `oneof` wrapper, which contains the value itself.
         let member = if name.is_empty() { Some(value) } else { value.get(*name) };
         if let Some(member) = member {
-            field(*tag, form, member, out);
+            write_field(*tag, encoding, member, out);
         }
     }
     if message.extensions > 0 {
@@ -206,106 +213,110 @@ fn message(message: &Message, value: &Value, out: &mut Vec<u8>) {
         for (name, value) in members.filter(|(name, _)| name.starts_with("x-")) {
             nested(out, message.extensions, |out| {
                 put_bytes(out, 1, name.as_bytes());
-                nested(out, 2, |out| any(value, out));
+                nested(out, 2, |out| write_any(value, out));
             });
         }
     }
 }
 
-fn field(tag: u32, form: &Form, value: &Value, out: &mut Vec<u8>) {
-    match form {
-        Form::Text => texts(tag, std::slice::from_ref(value), out),
-        Form::Texts => texts(tag, list(value), out),
-        Form::Flag if value == true => put_int(out, tag, 1),
-        Form::Flag => {}
-        Form::Int => {
-            // A whole number may be written as a float.
+fn write_field(tag: u32, encoding: &Encoding, value: &Value, out: &mut Vec<u8>) {
+    match encoding {
+        Encoding::String => write_strings(tag, std::slice::from_ref(value), out),
+        Encoding::StringList => write_strings(tag, list(value), out),
+        Encoding::Bool if value == true => put_int(out, tag, 1),
+        Encoding::Bool => {}
+        Encoding::Int => {
+            // The JSON may represent an integer as a float.
             let int = value.as_i64().or_else(|| value.as_f64().map(|f| f as i64));
             if let Some(int) = int.filter(|int| *int != 0) {
                 put_int(out, tag, int);
             }
         }
-        Form::Float => float(tag, value, out),
-        Form::Any => nested(out, tag, |out| any(value, out)),
-        Form::Anys => list(value).iter().for_each(|v| nested(out, tag, |out| any(v, out))),
-        Form::Message(kind) => nested(out, tag, |out| message(kind, value, out)),
-        Form::Messages(kind) => {
-            list(value).iter().for_each(|v| nested(out, tag, |out| message(kind, v, out)));
+        Encoding::Float => write_float(tag, value, out),
+        Encoding::Any => nested(out, tag, |out| write_any(value, out)),
+        Encoding::AnyList => {
+            list(value).iter().for_each(|v| nested(out, tag, |out| write_any(v, out)))
         }
-        Form::SchemaOrFlag => nested(out, tag, |out| match value {
+        Encoding::Message(kind) => nested(out, tag, |out| write_message(kind, value, out)),
+        Encoding::MessageList(kind) => {
+            list(value).iter().for_each(|v| nested(out, tag, |out| write_message(kind, v, out)));
+        }
+        Encoding::SchemaOrBool => nested(out, tag, |out| match value {
             Value::Bool(flag) => put_int(out, 2, i64::from(*flag)),
-            schema => nested(out, 1, |out| message(&SCHEMA, schema, out)),
+            schema => nested(out, 1, |out| write_message(&SCHEMA, schema, out)),
         }),
-        Form::TextsInside => nested(out, tag, |out| match value {
-            Value::Array(list) => texts(1, list, out),
-            one => texts(1, std::slice::from_ref(one), out),
+        Encoding::WrappedStrings => nested(out, tag, |out| match value {
+            Value::Array(list) => write_strings(1, list, out),
+            one => write_strings(1, std::slice::from_ref(one), out),
         }),
-        Form::SchemaInside => {
-            nested(out, tag, |out| nested(out, 1, |out| message(&SCHEMA, value, out)));
+        Encoding::WrappedSchema => {
+            nested(out, tag, |out| nested(out, 1, |out| write_message(&SCHEMA, value, out)));
         }
-        Form::Named(inner, kind) => {
-            nested(out, tag, |out| named(*inner, kind, value.as_object(), out));
+        Encoding::Map(inner, kind) => {
+            nested(out, tag, |out| write_map(*inner, kind, value.as_object(), out));
         }
-        Form::Parameters => match value {
+        Encoding::Parameters => match value {
             Value::Array(list) => {
-                list.iter().for_each(|p| nested(out, tag, |out| parameters_item(p, out)));
+                list.iter().for_each(|p| nested(out, tag, |out| write_parameters_item(p, out)));
             }
-            one => parameter(one, out),
+            one => write_parameter(one, out),
         },
-        Form::Security => {
+        Encoding::Security => {
             for requirement in list(value) {
-                nested(out, tag, |out| security_requirement(requirement, out));
+                nested(out, tag, |out| write_security_requirement(requirement, out));
             }
         }
-        Form::SecurityDefinitions => nested(out, tag, |out| {
+        Encoding::SecurityDefinitions => nested(out, tag, |out| {
             for (name, definition) in value.as_object().into_iter().flatten() {
                 nested(out, 1, |out| {
                     put_bytes(out, 1, name.as_bytes());
-                    nested(out, 2, |out| nested(out, 2, |out| message(&API_KEY, definition, out)));
+                    nested(out, 2, |out| {
+                        nested(out, 2, |out| write_message(&API_KEY, definition, out))
+                    });
                 });
             }
         }),
     }
 }
 
-/// One of an operation: a parameter or a reference to a shared one.
-fn parameters_item(value: &Value, out: &mut Vec<u8>) {
+/// Writes an entry of a parameter list: either a parameter or a reference to a shared one.
+fn write_parameters_item(value: &Value, out: &mut Vec<u8>) {
     if value.get("$ref").is_some() {
-        nested(out, 2, |out| message(&REFERENCE, value, out));
+        nested(out, 2, |out| write_message(&REFERENCE, value, out));
     } else {
-        nested(out, 1, |out| parameter(value, out));
+        nested(out, 1, |out| write_parameter(value, out));
     }
 }
 
-fn parameter(value: &Value, out: &mut Vec<u8>) {
+fn write_parameter(value: &Value, out: &mut Vec<u8>) {
     match value.get("in").and_then(Value::as_str) {
-        Some("body") => nested(out, 1, |out| message(&BODY_PARAMETER, value, out)),
+        Some("body") => nested(out, 1, |out| write_message(&BODY_PARAMETER, value, out)),
         Some("path") => {
-            nested(out, 2, |out| nested(out, 4, |o| message(&PATH_PARAMETER, value, o)))
+            nested(out, 2, |out| nested(out, 4, |o| write_message(&PATH_PARAMETER, value, o)))
         }
-        _ => nested(out, 2, |out| nested(out, 3, |o| message(&QUERY_PARAMETER, value, o))),
+        _ => nested(out, 2, |out| nested(out, 3, |o| write_message(&QUERY_PARAMETER, value, o))),
     }
 }
 
-fn security_requirement(value: &Value, out: &mut Vec<u8>) {
+fn write_security_requirement(value: &Value, out: &mut Vec<u8>) {
     for (name, scopes) in value.as_object().into_iter().flatten() {
         nested(out, 1, |out| {
             put_bytes(out, 1, name.as_bytes());
-            nested(out, 2, |out| texts(1, list(scopes), out));
+            nested(out, 2, |out| write_strings(1, list(scopes), out));
         });
     }
 }
 
-fn named(tag: u32, kind: &Message, members: Option<&Object>, out: &mut Vec<u8>) {
+fn write_map(tag: u32, kind: &Message, members: Option<&Object>, out: &mut Vec<u8>) {
     for (name, value) in members.into_iter().flatten() {
         nested(out, tag, |out| {
             put_bytes(out, 1, name.as_bytes());
-            nested(out, 2, |out| message(kind, value, out));
+            nested(out, 2, |out| write_message(kind, value, out));
         });
     }
 }
 
-fn texts(tag: u32, list: &[Value], out: &mut Vec<u8>) {
+fn write_strings(tag: u32, list: &[Value], out: &mut Vec<u8>) {
     for text in list.iter().filter_map(Value::as_str) {
         put_bytes(out, tag, text.as_bytes());
     }
@@ -315,7 +326,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn float(tag: u32, value: &Value, out: &mut Vec<u8>) {
+fn write_float(tag: u32, value: &Value, out: &mut Vec<u8>) {
     const FIXED64: u8 = 1;
     if let Some(float) = value.as_f64().filter(|float| *float != 0.0) {
         put_tag(out, tag, FIXED64);
@@ -323,8 +334,8 @@ fn float(tag: u32, value: &Value, out: &mut Vec<u8>) {
     }
 }
 
-/// `Any`: the text in YAML.
-fn any(value: &Value, out: &mut Vec<u8>) {
+/// Writes an `Any` message, which holds the value as YAML.
+fn write_any(value: &Value, out: &mut Vec<u8>) {
     put_bytes(out, 2, yaml::to_string(value).as_bytes());
 }
 

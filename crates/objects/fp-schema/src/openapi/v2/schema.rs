@@ -1,4 +1,4 @@
-//! Schemas in v2: what it cannot say is left out
+//! Converts schemas to OpenAPI v2, dropping anything that v2 cannot express
 //! (`apiextensions/pkg/controller/openapi/v2/conversion.go`).
 
 use fp_object::{Object, Value};
@@ -7,31 +7,32 @@ use crate::openapi::names::PREFIX;
 use crate::openapi::schema as v3;
 use crate::{ResourceInfo, VersionInfo};
 
-/// How definitions are named in references.
+/// The prefix of definition references.
 const DEFINITIONS: &str = "#/definitions/";
 
 const INT_OR_STRING: &str = "x-kubernetes-int-or-string";
 const PRESERVE: &str = "x-kubernetes-preserve-unknown-fields";
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";
 
-/// Adds the components of a custom resource. `written` is its schema in the CRD.
+/// Adds the components of a custom resource.
 pub fn insert(
     info: &ResourceInfo,
     version: &VersionInfo,
-    written: Option<&Value>,
+    crd_schema: Option<&Value>,
     into: &mut Object,
 ) {
-    // Whatever may have unknown members is published without any, since clients would refuse them.
-    let closed = written.filter(|schema| !is_true(schema, PRESERVE));
-    let mut said = closed.cloned();
-    if let Some(schema) = &mut said {
-        reduce(schema);
+    // Publish a schema that preserves unknown fields without any properties. Otherwise clients
+    // would reject the unknown fields.
+    let closed = crd_schema.filter(|schema| !is_true(schema, PRESERVE));
+    let mut published = closed.cloned();
+    if let Some(schema) = &mut published {
+        strip_unsupported(schema);
     }
-    v3::insert(info, version, said.as_ref(), into);
+    v3::insert(info, version, published.as_ref(), into);
 }
 
-/// Leaves out, on every level, what older clients cannot cope with.
-fn reduce(schema: &mut Value) {
+/// Recursively removes the constructs that older clients cannot handle.
+fn strip_unsupported(schema: &mut Value) {
     let Some(object) = schema.as_object_mut() else { return };
     for junctor in ["allOf", "anyOf", "oneOf", "not"] {
         object.remove(junctor);
@@ -58,15 +59,15 @@ fn reduce(schema: &mut Value) {
     drop_nullable_from_required(object);
     for key in ["items", "additionalProperties"] {
         if let Some(child) = object.get_mut(key) {
-            reduce(child);
+            strip_unsupported(child);
         }
     }
     if let Some(Value::Object(properties)) = object.get_mut("properties") {
-        properties.values_mut().for_each(reduce);
+        properties.values_mut().for_each(strip_unsupported);
     }
 }
 
-/// A member that may be null may be missing.
+/// Makes nullable members optional.
 fn drop_nullable_from_required(object: &mut Object) {
     if object.get("additionalProperties").is_some_and(|child| is_true(child, "nullable")) {
         object.remove("required");
@@ -88,17 +89,17 @@ fn is_true(schema: &Value, key: &str) -> bool {
     schema.get(key) == Some(&Value::Bool(true))
 }
 
-/// A component of v3 as a definition of v2: references have another prefix and stand alone,
-/// defaults are left out, and alternatives become what Go's types say in v2.
-pub fn in_v2(schema: Value) -> Value {
+/// Converts a v3 component to a v2 definition. Unwraps references and changes their prefix, drops
+/// defaults, and replaces `oneOf` with the type that Go publishes in v2.
+pub fn to_v2(schema: Value) -> Value {
     let Value::Object(mut object) = schema else { return schema };
     object.remove("default");
     if let Some(Value::Array(alternatives)) = object.remove("oneOf") {
-        // Only quantities have them.
+        // Only quantities use `oneOf`.
         let first = alternatives.into_iter().next().unwrap_or_default();
         object.extend(first.as_object().cloned().unwrap_or_default());
     }
-    // Said for v3 alone.
+    // This `anyOf` was only added for v3.
     if object.get(INT_OR_STRING) == Some(&Value::Bool(true)) {
         object.remove("anyOf");
     }
@@ -123,11 +124,11 @@ pub fn in_v2(schema: Value) -> Value {
     }
     for key in ["items", "additionalProperties"] {
         if let Some(child) = object.get_mut(key) {
-            *child = in_v2(child.take());
+            *child = to_v2(child.take());
         }
     }
     if let Some(Value::Object(properties)) = object.get_mut("properties") {
-        properties.values_mut().for_each(|child| *child = in_v2(child.take()));
+        properties.values_mut().for_each(|child| *child = to_v2(child.take()));
     }
     Value::Object(object)
 }

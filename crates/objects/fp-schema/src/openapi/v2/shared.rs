@@ -1,4 +1,4 @@
-//! Parameters that many operations have are written once
+//! Deduplicates the parameters that many operations share
 //! (`kube-openapi/pkg/builder/parameters.go`).
 
 use std::collections::BTreeMap;
@@ -8,15 +8,15 @@ use base64::engine::general_purpose::URL_SAFE;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-/// Replaces the parameters of all paths by references, and answers what these refer to.
-pub fn parameters(paths: &mut Object) -> Object {
+/// Replaces the shareable parameters of all paths with references, and returns their definitions.
+pub fn extract_parameters(paths: &mut Object) -> Object {
     let mut shared = Object::new();
     let mut names: BTreeMap<String, String> = BTreeMap::new();
     for item in paths.values_mut().filter_map(Value::as_object_mut) {
         for (key, part) in item {
             let list = if key == "parameters" { Some(part) } else { part.get_mut("parameters") };
             let Some(Value::Array(list)) = list else { continue };
-            for parameter in list.iter_mut().filter(|p| is_shared(p)) {
+            for parameter in list.iter_mut().filter(|p| is_shareable(p)) {
                 let text = parameter.to_string();
                 let name = names.entry(text).or_insert_with_key(|text| {
                     let name = parameter["name"].as_str().unwrap_or("param");
@@ -34,8 +34,9 @@ pub fn parameters(paths: &mut Object) -> Object {
     shared
 }
 
-/// Not what is about one kind, nor what kubectl looks for by its place.
-fn is_shared(parameter: &Value) -> bool {
+/// Returns whether a parameter can be shared. Kind-specific parameters cannot, nor can the ones
+/// that kubectl expects inline.
+fn is_shareable(parameter: &Value) -> bool {
     let name = parameter["name"].as_str().unwrap_or("");
     match parameter["in"].as_str() {
         Some("body") => {
@@ -47,7 +48,8 @@ fn is_shared(parameter: &Value) -> bool {
     }
 }
 
-/// FNV-1 of 64 bits, of which six bytes are enough to tell a few dozen apart.
+/// Returns the first six bytes of the 64-bit FNV-1 hash in base64, which is enough to distinguish a
+/// few dozen parameters.
 fn hash(text: &str) -> String {
     const OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0100_0000_01b3;

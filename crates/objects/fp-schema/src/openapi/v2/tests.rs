@@ -1,13 +1,13 @@
-//! The document of a small CRD and a built-in, as JSON and as gnostic's protobuf.
+//! Tests the OpenAPI v2 document for a small CRD, in both JSON and gnostic protobuf.
 
 use std::fmt::Write as _;
 
 use expect_test::{Expect, expect};
 use fp_base::Segment;
-use fp_object::proto::wire::{Raw, Reader};
+use fp_object::proto::wire::{Reader, WireValue};
 
 use super::*;
-use crate::openapi::tests::masked;
+use crate::openapi::tests::mask_descriptions;
 use crate::{Origin, from_crd};
 
 fn info(schema: Value) -> ResourceInfo {
@@ -21,7 +21,7 @@ fn info(schema: Value) -> ResourceInfo {
     }});
     let crd = crd.as_object().expect("an object");
     from_crd(crd, Segment::CustomResources, Origin::System { name: "x".into() })
-        .expect("a good CRD")
+        .expect("a valid CRD")
 }
 
 fn document_of(schema: Value) -> Value {
@@ -38,7 +38,7 @@ fn document_of(schema: Value) -> Value {
 
 const PREFIX: &str = super::super::PREFIX;
 
-/// The kind's definition for this schema of `spec`.
+/// Checks the v2 definition generated for the given `spec` schema.
 fn check(spec: Value, want: Expect) {
     let document = document_of(json!({"type": "object", "properties": {"spec": spec}}));
     let lamp = &document["definitions"]["dev.example.home.v1.Lamp"]["properties"]["spec"];
@@ -46,7 +46,7 @@ fn check(spec: Value, want: Expect) {
 }
 
 #[test]
-fn what_v2_cannot_say() {
+fn drops_constructs_unsupported_in_v2() {
     check(
         json!({"type": "string", "default": "a", "oneOf": [{"minLength": 1}], "description": "d"}),
         expect![[r#"{"description":"d","type":"string"}"#]],
@@ -91,7 +91,7 @@ fn definitions_and_operations() {
     let document = document_of(json!({"type": "object"}));
     let mut out = String::new();
     for (name, definition) in document["definitions"].as_object().expect("definitions") {
-        let _ = writeln!(out, "{name} {}", masked(definition));
+        let _ = writeln!(out, "{name} {}", mask_descriptions(definition));
     }
     for (path, item) in document["paths"].as_object().expect("paths") {
         let _ = writeln!(out, "{path}");
@@ -106,11 +106,11 @@ fn definitions_and_operations() {
         }
     }
     let put = &document["paths"]["/apis/home.example.dev/v1/lamps/{name}/status"]["put"];
-    let _ = writeln!(out, "{}", masked(put));
-    let _ = writeln!(out, "{}", masked(&document["parameters"]));
+    let _ = writeln!(out, "{}", mask_descriptions(put));
+    let _ = writeln!(out, "{}", mask_descriptions(&document["parameters"]));
     expect![[r##"
-        dev.example.home.v1.Lamp {"properties":{"apiVersion":{"description":"(said)","type":"string"},"kind":{"description":"(said)","type":"string"},"metadata":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta","description":"(said)"}},"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"Lamp","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
-        dev.example.home.v1.LampList {"properties":{"apiVersion":{"description":"(said)","type":"string"},"items":{"items":{"$ref":"#/definitions/dev.example.home.v1.Lamp"},"type":"array"},"kind":{"description":"(said)","type":"string"},"metadata":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta","description":"(said)"}},"required":["items"],"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"LampList","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
+        dev.example.home.v1.Lamp {"properties":{"apiVersion":{"description":"(masked)","type":"string"},"kind":{"description":"(masked)","type":"string"},"metadata":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta","description":"(masked)"}},"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"Lamp","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
+        dev.example.home.v1.LampList {"properties":{"apiVersion":{"description":"(masked)","type":"string"},"items":{"items":{"$ref":"#/definitions/dev.example.home.v1.Lamp"},"type":"array"},"kind":{"description":"(masked)","type":"string"},"metadata":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta","description":"(masked)"}},"required":["items"],"type":"object","x-kubernetes-group-version-kind":[{"group":"home.example.dev","kind":"LampList","version":"v1"}],"x-kubernetes-selectable-fields":[{"fieldPath":"spec.color"}]}
         io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta {"properties":{"at":{"$ref":"#/definitions/x.Time"}},"type":"object"}
         x.Time {"format":"date-time","type":"string"}
         /apis/home.example.dev/v1/lamps
@@ -131,12 +131,12 @@ fn definitions_and_operations() {
           put body:"body" query:"dryRun" fieldManager-2OEcUFdb query:"fieldValidation"
         /version/
           get 
-        {"consumes":["application/json","application/yaml"],"operationId":"replaceHomeExampleDevV1LampStatus","parameters":[{"in":"body","name":"body","required":true,"schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},{"description":"(said)","in":"query","name":"dryRun","type":"string","uniqueItems":true},{"$ref":"#/parameters/fieldManager-2OEcUFdb"},{"in":"query","name":"fieldValidation","type":"string","uniqueItems":true}],"produces":["application/json","application/yaml"],"responses":{"200":{"description":"OK","schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},"201":{"description":"Created","schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},"401":{"description":"Unauthorized"}},"schemes":["https"],"tags":["homeExampleDev_v1"],"x-kubernetes-action":"put","x-kubernetes-group-version-kind":{"group":"home.example.dev","kind":"Lamp","version":"v1"}}
-        {"allowWatchBookmarks-KiTIPP4k":{"in":"query","name":"allowWatchBookmarks","type":"boolean","uniqueItems":true},"body--3mftY49":{"in":"body","name":"body","required":true,"schema":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.Patch"}},"body-AX53fe3m":{"in":"body","name":"body","schema":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"}},"continue-xY2MfmbV":{"in":"query","name":"continue","type":"string","uniqueItems":true},"fieldManager-2OEcUFdb":{"in":"query","name":"fieldManager","type":"string","uniqueItems":true},"fieldSelector-lri-0jTf":{"in":"query","name":"fieldSelector","type":"string","uniqueItems":true},"force-9s5KaTNo":{"in":"query","name":"force","type":"boolean","uniqueItems":true},"gracePeriodSeconds-7gimRRih":{"description":"(said)","in":"query","name":"gracePeriodSeconds","type":"integer","uniqueItems":true},"ignoreStoreReadErrorWithClusterBreakingPotential-6iTW40Ya":{"description":"(said)","in":"query","name":"ignoreStoreReadErrorWithClusterBreakingPotential","type":"boolean","uniqueItems":true},"labelSelector-dRob-duv":{"in":"query","name":"labelSelector","type":"string","uniqueItems":true},"limit-s70XR-RM":{"in":"query","name":"limit","type":"integer","uniqueItems":true},"orphanDependents-JGkuN_UE":{"description":"(said)","in":"query","name":"orphanDependents","type":"boolean","uniqueItems":true},"pretty-mOot4Z_L":{"in":"query","name":"pretty","type":"string","uniqueItems":true},"propagationPolicy-I59xfv1C":{"description":"(said)","in":"query","name":"propagationPolicy","type":"string","uniqueItems":true},"resourceVersion-OApj2hwy":{"in":"query","name":"resourceVersion","type":"string","uniqueItems":true},"resourceVersionMatch-mVNS-Y7c":{"in":"query","name":"resourceVersionMatch","type":"string","uniqueItems":true},"sendInitialEvents-zkKAKQhD":{"in":"query","name":"sendInitialEvents","type":"boolean","uniqueItems":true},"shardSelector-NIh5abzS":{"in":"query","name":"shardSelector","type":"string","uniqueItems":true},"timeoutSeconds-WVa80a-U":{"in":"query","name":"timeoutSeconds","type":"integer","uniqueItems":true},"watch-mDBm9h7-":{"in":"query","name":"watch","type":"boolean","uniqueItems":true}}
+        {"consumes":["application/json","application/yaml"],"operationId":"replaceHomeExampleDevV1LampStatus","parameters":[{"in":"body","name":"body","required":true,"schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},{"description":"(masked)","in":"query","name":"dryRun","type":"string","uniqueItems":true},{"$ref":"#/parameters/fieldManager-2OEcUFdb"},{"in":"query","name":"fieldValidation","type":"string","uniqueItems":true}],"produces":["application/json","application/yaml"],"responses":{"200":{"description":"OK","schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},"201":{"description":"Created","schema":{"$ref":"#/definitions/dev.example.home.v1.Lamp"}},"401":{"description":"Unauthorized"}},"schemes":["https"],"tags":["homeExampleDev_v1"],"x-kubernetes-action":"put","x-kubernetes-group-version-kind":{"group":"home.example.dev","kind":"Lamp","version":"v1"}}
+        {"allowWatchBookmarks-KiTIPP4k":{"in":"query","name":"allowWatchBookmarks","type":"boolean","uniqueItems":true},"body--3mftY49":{"in":"body","name":"body","required":true,"schema":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.Patch"}},"body-AX53fe3m":{"in":"body","name":"body","schema":{"$ref":"#/definitions/io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"}},"continue-xY2MfmbV":{"in":"query","name":"continue","type":"string","uniqueItems":true},"fieldManager-2OEcUFdb":{"in":"query","name":"fieldManager","type":"string","uniqueItems":true},"fieldSelector-lri-0jTf":{"in":"query","name":"fieldSelector","type":"string","uniqueItems":true},"force-9s5KaTNo":{"in":"query","name":"force","type":"boolean","uniqueItems":true},"gracePeriodSeconds-7gimRRih":{"description":"(masked)","in":"query","name":"gracePeriodSeconds","type":"integer","uniqueItems":true},"ignoreStoreReadErrorWithClusterBreakingPotential-6iTW40Ya":{"description":"(masked)","in":"query","name":"ignoreStoreReadErrorWithClusterBreakingPotential","type":"boolean","uniqueItems":true},"labelSelector-dRob-duv":{"in":"query","name":"labelSelector","type":"string","uniqueItems":true},"limit-s70XR-RM":{"in":"query","name":"limit","type":"integer","uniqueItems":true},"orphanDependents-JGkuN_UE":{"description":"(masked)","in":"query","name":"orphanDependents","type":"boolean","uniqueItems":true},"pretty-mOot4Z_L":{"in":"query","name":"pretty","type":"string","uniqueItems":true},"propagationPolicy-I59xfv1C":{"description":"(masked)","in":"query","name":"propagationPolicy","type":"string","uniqueItems":true},"resourceVersion-OApj2hwy":{"in":"query","name":"resourceVersion","type":"string","uniqueItems":true},"resourceVersionMatch-mVNS-Y7c":{"in":"query","name":"resourceVersionMatch","type":"string","uniqueItems":true},"sendInitialEvents-zkKAKQhD":{"in":"query","name":"sendInitialEvents","type":"boolean","uniqueItems":true},"shardSelector-NIh5abzS":{"in":"query","name":"shardSelector","type":"string","uniqueItems":true},"timeoutSeconds-WVa80a-U":{"in":"query","name":"timeoutSeconds","type":"integer","uniqueItems":true},"watch-mDBm9h7-":{"in":"query","name":"watch","type":"boolean","uniqueItems":true}}
     "##]].assert_eq(&out);
 }
 
-/// Walks the protobuf: the texts of what looks like nested messages.
+/// Decodes the protobuf by field number and spot-checks the nested messages.
 #[test]
 fn protobuf() {
     let document = document_of(json!({"type": "object", "properties": {"n": {
@@ -147,47 +147,47 @@ fn protobuf() {
     let fields = |bytes: &[u8]| -> Vec<(u32, Vec<u8>)> {
         let mut reader = Reader::new(bytes);
         let mut out = Vec::new();
-        while let Some((tag, raw)) = reader.field().expect("well-formed") {
+        while let Some((tag, raw)) = reader.next_field().expect("well-formed") {
             let value = match raw {
-                Raw::Bytes(bytes) => bytes.to_vec(),
-                Raw::Varint(n) => n.to_string().into_bytes(),
-                Raw::Fixed64(bits) => f64::from_bits(bits).to_string().into_bytes(),
-                Raw::Fixed32 => Vec::new(),
+                WireValue::Bytes(bytes) => bytes.to_vec(),
+                WireValue::Varint(n) => n.to_string().into_bytes(),
+                WireValue::Fixed64(bits) => f64::from_bits(bits).to_string().into_bytes(),
+                WireValue::Fixed32 => Vec::new(),
             };
             out.push((tag, value));
         }
         out
     };
-    let inside = |bytes: &[u8], tag: u32| -> Vec<Vec<u8>> {
+    let by_tag = |bytes: &[u8], tag: u32| -> Vec<Vec<u8>> {
         fields(bytes).into_iter().filter(|(t, _)| *t == tag).map(|(_, b)| b).collect()
     };
-    let named = |list: Vec<Vec<u8>>, name: &str| -> Vec<u8> {
-        let found = list.iter().find(|item| inside(item, 1)[0] == name.as_bytes());
-        inside(found.expect("a member of this name"), 2).remove(0)
+    let by_name = |list: Vec<Vec<u8>>, name: &str| -> Vec<u8> {
+        let found = list.iter().find(|item| by_tag(item, 1)[0] == name.as_bytes());
+        by_tag(found.expect("a member with this name"), 2).remove(0)
     };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let tags: Vec<u32> = fields(&bytes).iter().map(|(tag, _)| *tag).collect();
-    assert_eq!(tags, [1, 2, 8, 9, 10, 12, 13], "the members of the document");
+    assert_eq!(tags, [1, 2, 8, 9, 10, 12, 13], "top-level field numbers");
 
-    let definitions = inside(&inside(&bytes, 9)[0], 1);
+    let definitions = by_tag(&by_tag(&bytes, 9)[0], 1);
     assert_eq!(definitions.len(), document["definitions"].as_object().expect("some").len());
-    let lamp = named(definitions, "dev.example.home.v1.Lamp");
-    let n = named(inside(&inside(&lamp, 25)[0], 1), "n");
-    let shown: Vec<String> =
+    let lamp = by_name(definitions, "dev.example.home.v1.Lamp");
+    let n = by_name(by_tag(&by_tag(&lamp, 25)[0], 1), "n");
+    let rendered: Vec<String> =
         fields(&n).iter().map(|(tag, value)| format!("{tag}={:?}", text(value))).collect();
     expect![[r#"9="1.5" 11="300" 16="1" 20="\u{12}\u{2}1\n" 20="\u{12}\u{2}a\n" 21="\n\u{b}�\u{1}\u{8}\n\u{6}string" 22="\n\u{7}integer""#]]
-        .assert_eq(&shown.join(" "));
-    // The kind that kubectl looks for, as YAML.
-    let extensions = inside(&lamp, 31);
-    let kinds = named(extensions, "x-kubernetes-group-version-kind");
+        .assert_eq(&rendered.join(" "));
+    // kubectl finds a kind through this extension, which is encoded as YAML.
+    let extensions = by_tag(&lamp, 31);
+    let kinds = by_name(extensions, "x-kubernetes-group-version-kind");
     assert_eq!(
-        text(&inside(&kinds, 2)[0]),
+        text(&by_tag(&kinds, 2)[0]),
         "- group: home.example.dev\n  kind: Lamp\n  version: v1\n"
     );
 
-    let item = named(inside(&inside(&bytes, 8)[0], 2), "/apis/home.example.dev/v1/lamps");
-    let post = &inside(&item, 4)[0];
-    let kinds: Vec<&str> = inside(post, 8)
+    let item = by_name(by_tag(&by_tag(&bytes, 8)[0], 2), "/apis/home.example.dev/v1/lamps");
+    let post = &by_tag(&item, 4)[0];
+    let kinds: Vec<&str> = by_tag(post, 8)
         .iter()
         .map(|item| match fields(item)[0].0 {
             1 => "parameter",
@@ -195,9 +195,9 @@ fn protobuf() {
         })
         .collect();
     assert_eq!(kinds, ["parameter", "parameter", "reference", "parameter"]);
-    let ok = named(inside(&inside(post, 9)[0], 1), "200");
-    let response = &inside(&ok, 1)[0];
-    assert_eq!(text(&inside(response, 1)[0]), "OK");
-    let schema = &inside(&inside(response, 2)[0], 1)[0];
-    assert_eq!(text(&inside(schema, 1)[0]), "#/definitions/dev.example.home.v1.Lamp");
+    let ok = by_name(by_tag(&by_tag(post, 9)[0], 1), "200");
+    let response = &by_tag(&ok, 1)[0];
+    assert_eq!(text(&by_tag(response, 1)[0]), "OK");
+    let schema = &by_tag(&by_tag(response, 2)[0], 1)[0];
+    assert_eq!(text(&by_tag(schema, 1)[0]), "#/definitions/dev.example.home.v1.Lamp");
 }

@@ -1,182 +1,186 @@
-//! Runs the rules of `x-kubernetes-validations` with Kubernetes' words, budget and correlation of
-//! old values (`apiextensions/apiserver/schema/cel/validation.go`).
+//! Evaluates `x-kubernetes-validations` rules with the same messages, cost budget and old-value
+//! correlation as Kubernetes (`apiextensions/apiserver/schema/cel/validation.go`).
 
 mod ratchet;
 
 use std::borrow::Cow;
 
-use fp_cel::decl::Kind;
+use fp_cel::decl::DeclKind;
 use fp_cel::limits::{COST_BUDGET, Limits};
 use fp_cel::value::{Map, read};
 use fp_cel::{Decl, EvalError, Program, Val};
 use fp_go::Budget;
 use fp_go::regexp::Patterns;
-use fp_object::field::{Bad, ErrorType, FieldError, Path};
+use fp_object::field::{BadValue, ErrorType, FieldError, Path};
 use fp_object::{Object, Value};
 
-use self::ratchet::{Old, Same};
+use self::ratchet::{Comparison, OldListIndex};
 use crate::structural::node::{Node, Rule, RuleSet};
 use crate::structural::types::Types;
 
-/// The longest text that `messageExpression` may give, in bytes.
+/// The maximum length of a `messageExpression` result, in bytes.
 const MESSAGE_BYTES_MAX: usize = 5 * 1024;
 const OUT_OF_BUDGET: &str =
     "validation failed due to running out of cost budget, no further validation rules will be run";
 
-/// No further rule is run.
-struct Spent;
+/// Signals that no further rules should be evaluated.
+struct StopEvaluation;
 
 struct Runner<'e> {
     errors: &'e mut Vec<FieldError>,
-    /// Broken rules over what the update leaves as it was.
-    kept: &'e mut Vec<FieldError>,
-    left: u64,
+    /// Rule violations in values that the update did not change.
+    warnings: &'e mut Vec<FieldError>,
+    cost_left: u64,
     patterns: Patterns,
 }
 
-/// `errors` holds what the schema itself found: some of it forbids to run rules at all.
-/// `kept` gets the broken rules that an update may leave broken.
+/// Evaluates all rules and appends violations to `errors`, or to `warnings` if ratcheting allows
+/// them.
+///
+/// `errors` must already contain the schema validation errors, because some of them prevent rules
+/// from running.
 pub fn validate(
     object: &Object,
     old: Option<&Object>,
     root: &Node,
     budget: &Budget,
     errors: &mut Vec<FieldError>,
-    kept: &mut Vec<FieldError>,
+    warnings: &mut Vec<FieldError>,
 ) {
     let blocking = |e: &FieldError| {
         use ErrorType::{NotSupported, Required, TooLong, TooMany, TypeInvalid};
         matches!(e.kind, NotSupported | Required | TooLong | TooMany | TypeInvalid)
     };
     if errors.iter().any(blocking) {
-        let why = "some validation rules were not checked because the object was invalid; \
+        let detail = "some validation rules were not checked because the object was invalid; \
                    correct the existing errors to complete validation";
-        errors.push(FieldError::invalid(Path::Root, Value::Null, why));
+        errors.push(FieldError::invalid(Path::Root, Value::Null, detail));
         return;
     }
-    let mut runner = Runner { errors, kept, left: COST_BUDGET, patterns: Patterns::new(budget) };
-    let same = Same::of_objects(object, old, root);
-    let _ = runner.root(object, old, root, &same);
+    let mut runner =
+        Runner { errors, warnings, cost_left: COST_BUDGET, patterns: Patterns::new(budget) };
+    let comparison = Comparison::for_root(object, old, root);
+    let _ = runner.visit_root(object, old, root, &comparison);
 }
 
-/// The value of an object as its declaration reads it.
+/// Converts an object to a CEL value of the declared type.
 fn object_val<'a>(object: &'a Object, decl: &'a Decl) -> Result<Val<'a>, EvalError> {
     match &decl.kind {
-        Kind::Object(decl) => Ok(Val::Map(Map::Object { members: object, decl })),
-        Kind::Map(decl) => Ok(Val::Map(Map::Stored { members: object, decl })),
+        DeclKind::Object(decl) => Ok(Val::Map(Map::Object { members: object, decl })),
+        DeclKind::Map(decl) => Ok(Val::Map(Map::Stored { members: object, decl })),
         _ => Err(EvalError::no_such_overload()),
     }
 }
 
 impl Runner<'_> {
-    fn root(
+    fn visit_root(
         &mut self,
         object: &Object,
         old: Option<&Object>,
         root: &Node,
-        same: &Same<'_>,
-    ) -> Result<(), Spent> {
+        comparison: &Comparison<'_>,
+    ) -> Result<(), StopEvaluation> {
         if let Some(set) = &root.rules {
-            let subject = Subject { node: root, path: &Path::Root, shown: None, same };
+            let subject = Subject { node: root, path: &Path::Root, value: None, comparison };
             match &set.decl {
-                None => self.unseen(&subject),
+                None => self.report_missing_decl(&subject),
                 Some(decl) => {
                     let val = object_val(object, decl);
                     let old = old.map(|old| object_val(old, decl));
-                    self.rules(set, val, old, &subject)?;
+                    self.run_rules(set, val, old, &subject)?;
                 }
             }
         }
-        self.members(object, old, root, &Path::Root, same)
+        self.visit_members(object, old, root, &Path::Root, comparison)
     }
 
-    fn walk(
+    fn visit_value(
         &mut self,
         value: &Value,
         old: Option<&Value>,
         node: &Node,
         path: &Path<'_>,
-        same: &Same<'_>,
-    ) -> Result<(), Spent> {
+        comparison: &Comparison<'_>,
+    ) -> Result<(), StopEvaluation> {
         if !node.has_rules || value.is_null() {
             return Ok(());
         }
-        // A null old value is as good as none.
+        // Treat a null old value as missing.
         let old = old.filter(|o| !o.is_null());
         if let Some(set) = &node.rules {
-            let subject = Subject { node, path, shown: Some(value), same };
+            let subject = Subject { node, path, value: Some(value), comparison };
             match &set.decl {
-                None => self.unseen(&subject),
+                None => self.report_missing_decl(&subject),
                 Some(decl) => {
                     let old = old.map(|old| read(old, decl));
-                    self.rules(set, read(value, decl), old, &subject)?;
+                    self.run_rules(set, read(value, decl), old, &subject)?;
                 }
             }
         }
         match value {
             Value::Array(list) => {
                 let Some(items) = &node.items else { return Ok(()) };
-                let before = Old::of(old.and_then(Value::as_array), &node.list);
+                let before = OldListIndex::build(old.and_then(Value::as_array), &node.list);
                 for (i, item) in list.iter().enumerate() {
                     let before = before.find(item);
-                    let same = same.child(item, before, items);
-                    self.walk(item, before, items, &path.index(i), &same)?;
+                    let comparison = comparison.child(item, before, items);
+                    self.visit_value(item, before, items, &path.index(i), &comparison)?;
                 }
                 Ok(())
             }
             Value::Object(map) => {
-                self.members(map, old.and_then(Value::as_object), node, path, same)
+                self.visit_members(map, old.and_then(Value::as_object), node, path, comparison)
             }
             _ => Ok(()),
         }
     }
 
-    fn members(
+    fn visit_members(
         &mut self,
         map: &Object,
         old: Option<&Object>,
         node: &Node,
         path: &Path<'_>,
-        same: &Same<'_>,
-    ) -> Result<(), Spent> {
+        comparison: &Comparison<'_>,
+    ) -> Result<(), StopEvaluation> {
         let before = |key: &str| old.and_then(|o| o.get(key));
         if let Some(child) = node.additional.schema().filter(|child| child.has_rules) {
             for (key, item) in map {
-                let same = same.child(item, before(key), child);
-                self.walk(item, before(key), child, &path.key(key), &same)?;
+                let comparison = comparison.child(item, before(key), child);
+                self.visit_value(item, before(key), child, &path.key(key), &comparison)?;
             }
         }
         for (key, item) in map {
             if let Some(child) = node.property(key).filter(|child| child.has_rules) {
-                let same = same.child(item, before(key), child);
-                self.walk(item, before(key), child, &path.child(key), &same)?;
+                let comparison = comparison.child(item, before(key), child);
+                self.visit_value(item, before(key), child, &path.child(key), &comparison)?;
             }
         }
         Ok(())
     }
 
-    fn unseen(&mut self, subject: &Subject<'_>) {
-        let why = "rule compiler initialization error: failed to convert to declType for CEL \
+    fn report_missing_decl(&mut self, subject: &Subject<'_>) {
+        let detail = "rule compiler initialization error: failed to convert to declType for CEL \
                    validation rules";
-        self.errors.push(subject.invalid(why));
+        self.errors.push(subject.invalid(detail));
     }
 
-    fn rules<'a>(
+    fn run_rules<'a>(
         &mut self,
         set: &'a RuleSet,
         val: Result<Val<'a>, EvalError>,
         old: Option<Result<Val<'a>, EvalError>>,
         subject: &Subject<'_>,
-    ) -> Result<(), Spent> {
+    ) -> Result<(), StopEvaluation> {
         for rule in &set.list {
-            if self.left == 0 {
+            if self.cost_left == 0 {
                 self.errors.push(subject.invalid(OUT_OF_BUDGET));
-                return Err(Spent);
+                return Err(StopEvaluation);
             }
             let program = match &rule.program {
                 None => continue,
-                Some(Err(why)) => {
-                    self.errors.push(subject.invalid(format!("rule compile error: {why}")));
+                Some(Err(detail)) => {
+                    self.errors.push(subject.invalid(format!("rule compile error: {detail}")));
                     continue;
                 }
                 Some(Ok(program)) => program,
@@ -194,20 +198,20 @@ impl Runner<'_> {
                 Ok(values) => self.eval(program, values),
                 Err(error) => (Err(error.clone()), 1),
             };
-            if cost > self.left {
+            if cost > self.cost_left {
                 self.errors.push(subject.invalid(OUT_OF_BUDGET));
-                return Err(Spent);
+                return Err(StopEvaluation);
             }
-            self.left -= cost;
-            let holds = match out {
-                Ok(holds) => holds,
+            self.cost_left -= cost;
+            let result = match out {
+                Ok(result) => result,
                 Err(error) => {
-                    self.failed(rule, &error, subject)?;
+                    self.report_eval_error(rule, &error, subject)?;
                     continue;
                 }
             };
-            if let (Val::Bool(false), Ok(values)) = (holds, &values) {
-                self.broken(rule, values, subject)?;
+            if let (Val::Bool(false), Ok(values)) = (result, &values) {
+                self.report_violation(rule, values, subject)?;
             }
         }
         Ok(())
@@ -221,59 +225,60 @@ impl Runner<'_> {
         program.eval(values, &Limits::per_call(&self.patterns))
     }
 
-    /// Tells why a rule has no answer.
-    fn failed(
+    /// Reports a rule that could not be evaluated.
+    fn report_eval_error(
         &mut self,
         rule: &Rule,
         error: &EvalError,
         subject: &Subject<'_>,
-    ) -> Result<(), Spent> {
-        let shown = shown(rule);
-        let why = match error {
+    ) -> Result<(), StopEvaluation> {
+        let label = rule_label(rule);
+        let detail = match error {
             EvalError::CostLimit => format!(
                 "'{error}': no further validation rules will be run due to call cost exceeds limit \
-                 for rule: {shown}"
+                 for rule: {label}"
             ),
             EvalError::Value(text) if text.starts_with("no such overload") => format!(
                 "'{error}': call arguments did not match a supported operator, function or macro \
-                 signature for rule: {shown}"
+                 signature for rule: {label}"
             ),
-            _ => format!("{error} evaluating rule: {shown}"),
+            _ => format!("{error} evaluating rule: {label}"),
         };
-        self.errors.push(subject.invalid(why));
-        if error.is_final() { Err(Spent) } else { Ok(()) }
+        self.errors.push(subject.invalid(detail));
+        if error.is_fatal() { Err(StopEvaluation) } else { Ok(()) }
     }
 
-    /// Tells of a rule that does not hold; of one that holds as little as before apart.
-    fn broken<'a>(
+    /// Reports a rule that evaluated to false. This is only a warning if the value is unchanged and
+    /// the rule does not use `oldSelf`.
+    fn report_violation<'a>(
         &mut self,
         rule: &'a Rule,
         values: &'a [Val<'a>; 2],
         subject: &Subject<'_>,
-    ) -> Result<(), Spent> {
+    ) -> Result<(), StopEvaluation> {
         let at = match (&*rule.field_path, subject.path) {
             ("", _) => subject.path.to_string(),
             (field, Path::Root) => field.to_owned(),
             (field, _) => format!("{}.{field}", subject.path),
         };
         let (error, outcome) = match self.message(rule, values) {
-            Ok(detail) => (broken(rule, at, detail.into_owned(), subject), Ok(())),
-            Err(why) => {
-                let bad = Bad::Value(subject.type_name().into());
+            Ok(detail) => (violation_error(rule, at, detail.into_owned(), subject), Ok(())),
+            Err(detail) => {
+                let bad_value = BadValue::Value(subject.type_name().into());
                 let kind = ErrorType::Invalid;
-                (FieldError { kind, field: at, bad, detail: why }, Err(Spent))
+                (FieldError { kind, field: at, bad_value, detail }, Err(StopEvaluation))
             }
         };
-        let ratchets = !rule.uses_old_self() && subject.same.holds();
-        if ratchets {
-            self.kept.push(error)
+        let is_ratcheted = !rule.uses_old_self() && subject.comparison.is_unchanged();
+        if is_ratcheted {
+            self.warnings.push(error)
         } else {
             self.errors.push(error)
         }
         outcome
     }
 
-    /// The message of a broken rule; an error ends the validation.
+    /// Returns the message for a violated rule. An error stops validation.
     fn message<'a>(
         &mut self,
         rule: &'a Rule,
@@ -285,14 +290,14 @@ impl Runner<'_> {
         };
         let Some(Ok(program)) = &rule.message_program else { return Ok(default()) };
         let (out, cost) = self.eval(program, values);
-        if cost > self.left {
+        if cost > self.cost_left {
             return Err("messageExpression evaluation failed due to running out of cost budget, \
                         no further validation rules will be run"
                 .into());
         }
         let text = match out {
             Err(EvalError::CostLimit) => {
-                let shown = fp_go::quote(&rule.message_text);
+                let shown = fp_go::quote(&rule.message_expression);
                 return Err(format!(
                     "no further validation rules will be run due to call cost exceeds limit for \
                      messageExpression: {shown}"
@@ -301,24 +306,24 @@ impl Runner<'_> {
             Ok(Val::String(text)) => text.trim().to_owned(),
             _ => String::new(),
         };
-        self.left -= cost;
+        self.cost_left -= cost;
         let usable = !text.is_empty() && text.len() <= MESSAGE_BYTES_MAX && !text.contains('\n');
         Ok(if usable { Cow::Owned(text) } else { default() })
     }
 }
 
-/// A rule as errors of its evaluation name it.
-fn shown(rule: &Rule) -> &str {
+/// Returns the text that identifies a rule in evaluation errors.
+fn rule_label(rule: &Rule) -> &str {
     if rule.message.is_empty() { &rule.text } else { &rule.message }
 }
 
-/// What the rules of a schema are run on.
+/// The value that a node's rules are evaluated on, with its schema and path.
 struct Subject<'s> {
     node: &'s Node,
     path: &'s Path<'s>,
-    /// The value, unless it is the whole object.
-    shown: Option<&'s Value>,
-    same: &'s Same<'s>,
+    /// The value to show in errors. `None` at the root.
+    value: Option<&'s Value>,
+    comparison: &'s Comparison<'s>,
 }
 
 impl Subject<'_> {
@@ -327,23 +332,30 @@ impl Subject<'_> {
         if names.contains(',') { String::new() } else { names }
     }
 
-    fn invalid(&self, why: impl Into<String>) -> FieldError {
-        FieldError::invalid(self.path, self.type_name(), why)
+    fn invalid(&self, detail: impl Into<String>) -> FieldError {
+        FieldError::invalid(self.path, self.type_name(), detail)
     }
 }
 
-fn broken(rule: &Rule, field: String, detail: String, subject: &Subject<'_>) -> FieldError {
+fn violation_error(
+    rule: &Rule,
+    field: String,
+    detail: String,
+    subject: &Subject<'_>,
+) -> FieldError {
     let types = subject.node.types;
-    let bad = match subject.shown {
-        Some(value) if types != Types::OBJECT && types != Types::ARRAY => Bad::Value(value.clone()),
-        _ => Bad::Omit,
+    let bad_value = match subject.value {
+        Some(value) if types != Types::OBJECT && types != Types::ARRAY => {
+            BadValue::Value(value.clone())
+        }
+        _ => BadValue::Omit,
     };
     match rule.reason.as_deref() {
         Some("FieldValueForbidden") => FieldError::forbidden(field, detail),
         Some("FieldValueRequired") => FieldError::required(field, detail),
         Some("FieldValueDuplicate") => {
-            FieldError { kind: ErrorType::Duplicate, field, bad, detail: String::new() }
+            FieldError { kind: ErrorType::Duplicate, field, bad_value, detail: String::new() }
         }
-        _ => FieldError { kind: ErrorType::Invalid, field, bad, detail },
+        _ => FieldError { kind: ErrorType::Invalid, field, bad_value, detail },
     }
 }

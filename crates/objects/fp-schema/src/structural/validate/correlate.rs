@@ -1,8 +1,8 @@
-//! Which value stood in a value's place before an update: what ratcheting and transition rules go
-//! by (apiserver `cel/common/equality.go`).
+//! Matches the values in an updated object with their old values, for ratcheting and transition
+//! rules (apiserver `cel/common/equality.go`).
 //!
-//! Members correspond by name where a schema says what they are, items only in lists of type map,
-//! by their keys. Cost: a list is indexed once, so that looking up all its items is linear.
+//! Members are matched by name if they have a schema. List items are matched by key, and only in
+//! lists of type `map`. Each list is indexed once, so looking up all its items takes linear time.
 
 use std::collections::HashMap;
 
@@ -10,80 +10,83 @@ use fp_object::{Object, Value};
 
 use crate::structural::node::{ListType, Node};
 
-/// The value before, and the schema of its place.
+/// A value from the old object, together with its schema.
 #[derive(Clone, Copy)]
-pub struct Before<'a> {
-    was: Was<'a>,
+pub struct OldValue<'a> {
+    inner: OldRef<'a>,
     node: &'a Node,
 }
 
 #[derive(Clone, Copy)]
-enum Was<'a> {
+enum OldRef<'a> {
     Root(&'a Object),
     Value(&'a Value),
 }
 
-impl<'a> Before<'a> {
+impl<'a> OldValue<'a> {
     pub fn root(object: &'a Object, node: &'a Node) -> Self {
-        Self { was: Was::Root(object), node }
+        Self { inner: OldRef::Root(object), node }
     }
 
     pub fn member(self, name: &str) -> Option<Self> {
-        let object = match self.was {
-            // Both are read in the version of the request: their change is not to be seen.
-            Was::Root(_) if matches!(name, "apiVersion" | "kind") => return None,
-            Was::Root(object) => object,
-            Was::Value(value) => value.as_object()?,
+        let object = match self.inner {
+            // The old object has been converted to the request's version, so changes to these
+            // fields cannot be detected.
+            OldRef::Root(_) if matches!(name, "apiVersion" | "kind") => return None,
+            OldRef::Root(object) => object,
+            OldRef::Value(value) => value.as_object()?,
         };
-        Some(Self { was: Was::Value(object.get(name)?), node: self.node.member(name)? })
+        Some(Self { inner: OldRef::Value(object.get(name)?), node: self.node.member(name)? })
     }
 
-    /// The items before, when they can be told apart.
-    pub fn items(self) -> Option<Items<'a>> {
-        match self.was {
-            Was::Value(Value::Array(list)) => Items::of(list, self.node),
+    /// Returns the old list items indexed by key, if this is a list of type `map`.
+    pub fn items(self) -> Option<OldItems<'a>> {
+        match self.inner {
+            OldRef::Value(Value::Array(list)) => OldItems::index(list, self.node),
             _ => None,
         }
     }
 
-    /// Whether the value is what it was: a list of type map in any order. A member without a schema
-    /// corresponds to nothing, so that the root, whose metadata has none, is never what it was.
+    /// Returns whether `value` is unchanged, ignoring the order of lists of type `map`.
+    ///
+    /// Members without a schema always count as changed. So does the root, because its metadata has
+    /// no schema.
     pub fn equals(self, value: &Value) -> bool {
-        match self.was {
-            Was::Root(_) => false,
-            Was::Value(old) => same(value, old, self.node),
+        match self.inner {
+            OldRef::Root(_) => false,
+            OldRef::Value(old) => is_unchanged(value, old, self.node),
         }
     }
 }
 
-/// The items of a list of type map by their keys.
-pub struct Items<'a> {
+/// The old items of a list of type `map`, indexed by key.
+pub struct OldItems<'a> {
     keys: &'a [Box<str>],
     node: &'a Node,
     by_key: HashMap<String, &'a Value>,
 }
 
-impl<'a> Items<'a> {
-    fn of(list: &'a [Value], node: &'a Node) -> Option<Self> {
+impl<'a> OldItems<'a> {
+    fn index(list: &'a [Value], node: &'a Node) -> Option<Self> {
         let (ListType::Map(keys), Some(items)) = (&node.list, &node.items) else { return None };
         let mut by_key = HashMap::with_capacity(list.len());
         for item in list {
-            if let Some(key) = key_text(item, keys) {
+            if let Some(key) = item_key(item, keys) {
                 by_key.entry(key).or_insert(item);
             }
         }
         Some(Self { keys, node: items, by_key })
     }
 
-    /// The item with the same keys.
-    pub fn before(&self, item: &Value) -> Option<Before<'a>> {
-        let old = self.by_key.get(&key_text(item, self.keys)?)?;
-        Some(Before { was: Was::Value(old), node: self.node })
+    /// Returns the old item that has the same key as `item`.
+    pub fn find(&self, item: &Value) -> Option<OldValue<'a>> {
+        let old = self.by_key.get(&item_key(item, self.keys)?)?;
+        Some(OldValue { inner: OldRef::Value(old), node: self.node })
     }
 }
 
-/// `None`: some key is missing, or no scalar.
-fn key_text(item: &Value, keys: &[Box<str>]) -> Option<String> {
+/// Joins an item's key fields into a string. Returns `None` if one is missing or not a scalar.
+fn item_key(item: &Value, keys: &[Box<str>]) -> Option<String> {
     let mut text = String::new();
     for key in keys {
         match item.get(&**key)? {
@@ -95,23 +98,23 @@ fn key_text(item: &Value, keys: &[Box<str>]) -> Option<String> {
     Some(text)
 }
 
-fn same(value: &Value, old: &Value, node: &Node) -> bool {
+fn is_unchanged(value: &Value, old: &Value, node: &Node) -> bool {
     match (value, old) {
         (Value::Array(new), Value::Array(before)) if new.len() == before.len() => {
-            match Items::of(before, node) {
+            match OldItems::index(before, node) {
                 None => new == before,
                 Some(items) => {
-                    new.iter().all(|item| items.before(item).is_some_and(|old| old.equals(item)))
+                    new.iter().all(|item| items.find(item).is_some_and(|old| old.equals(item)))
                 }
             }
         }
         (Value::Object(new), Value::Object(before)) if new.len() == before.len() => {
-            let stays =
+            let is_member_unchanged =
                 |(name, value): (&String, &Value)| match (before.get(name), node.member(name)) {
-                    (Some(old), Some(node)) => same(value, old, node),
+                    (Some(old), Some(node)) => is_unchanged(value, old, node),
                     _ => false,
                 };
-            new.iter().all(stays)
+            new.iter().all(is_member_unchanged)
         }
         (Value::Array(_), Value::Array(_)) | (Value::Object(_), Value::Object(_)) => false,
         _ => value == old,

@@ -1,5 +1,5 @@
-//! String and number formats that schemas may name, with the rules of kube-openapi's `strfmt`.
-//! A format that is not listed is ignored, as in Kubernetes (`apiserver/validation/formats.go`).
+//! Validates the string and number formats of schemas, following kube-openapi's `strfmt`. Unknown
+//! formats are ignored, as in Kubernetes (`apiserver/validation/formats.go`).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::LazyLock;
@@ -13,15 +13,15 @@ use crate::structural::types::Types;
 /// A format that is enforced for its type.
 #[derive(Clone, Debug)]
 pub struct Format {
-    /// As the schema writes it: `date-time`.
+    /// The name as written in the schema, such as `date-time`.
     pub name: Box<str>,
-    holds: Option<fn(&str) -> bool>,
+    validator: Option<fn(&str) -> bool>,
 }
 
 impl Format {
-    /// `None`: the format is not enforced on these types.
+    /// Looks up a format. Returns `None` if it is not enforced for `types`.
     pub fn parse(name: &str, types: Types) -> Option<Self> {
-        let holds = if types.is_empty() || types == Types::STRING {
+        let validator = if types.is_empty() || types == Types::STRING {
             Some(string_format(&name.replace('-', ""))?)
         } else {
             let known = (types == Types::INTEGER && matches!(name, "int32" | "int64"))
@@ -31,16 +31,16 @@ impl Format {
             }
             None
         };
-        Some(Self { name: name.into(), holds })
+        Some(Self { name: name.into(), validator })
     }
 
-    pub fn holds(&self, text: &str) -> bool {
-        self.holds.is_none_or(|f| f(text))
+    pub fn is_valid(&self, text: &str) -> bool {
+        self.validator.is_none_or(|f| f(text))
     }
 }
 
 fn string_format(name: &str) -> Option<fn(&str) -> bool> {
-    let holds: fn(&str) -> bool = match name {
+    let validator: fn(&str) -> bool = match name {
         "bsonobjectid" => |t| t.len() == 24 && t.bytes().all(|b| b.is_ascii_hexdigit()),
         "uri" => |t| parse_request_uri(t).is_ok(),
         "email" => is_email,
@@ -69,48 +69,52 @@ fn string_format(name: &str) -> Option<fn(&str) -> bool> {
         "k8slongname" => |t| t.len() <= 253 && matches(&LONG_NAME, t),
         _ => return None,
     };
-    Some(holds)
+    Some(validator)
 }
 
-type Lazy = LazyLock<Regex>;
+type LazyRegex = LazyLock<Regex>;
 
-fn fixed(pattern: &str) -> Regex {
-    Regex::new(pattern).expect("a fixed pattern")
+fn static_regex(pattern: &str) -> Regex {
+    Regex::new(pattern).expect("the pattern is valid")
 }
 
-fn matches(pattern: &Lazy, text: &str) -> bool {
+fn matches(pattern: &LazyRegex, text: &str) -> bool {
     pattern.is_match(text)
 }
 
-static HOSTNAME: Lazy = LazyLock::new(|| {
-    fixed(concat!(
+static HOSTNAME: LazyRegex = LazyLock::new(|| {
+    static_regex(concat!(
         r"^([a-zA-Z0-9\p{S}\p{L}]((-?[a-zA-Z0-9\p{S}\p{L}]{0,62})?)",
         r"|([a-zA-Z0-9\p{S}\p{L}](([a-zA-Z0-9\-\p{S}\p{L}]{0,61}[a-zA-Z0-9\p{S}\p{L}])?)(\.)){1,}",
         r"([a-zA-Z\p{L}]){2,63})$"
     ))
 });
-static SSN: Lazy = LazyLock::new(|| fixed(r"^[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}$"));
-static HEX_COLOR: Lazy = LazyLock::new(|| fixed(r"^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"));
-static RGB_COLOR: Lazy = LazyLock::new(|| {
+static SSN: LazyRegex = LazyLock::new(|| static_regex(r"^[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}$"));
+static HEX_COLOR: LazyRegex =
+    LazyLock::new(|| static_regex(r"^#?([0-9a-fA-F]{3}|[0-9a-fA-F]{6})$"));
+static RGB_COLOR: LazyRegex = LazyLock::new(|| {
     let part = r"[\t\n\f\r ]*(0|[1-9][0-9]?|1[0-9][0-9]?|2[0-4][0-9]|25[0-5])[\t\n\f\r ]*";
-    fixed(&format!(r"^rgb\({part},{part},{part}\)$"))
+    static_regex(&format!(r"^rgb\({part},{part},{part}\)$"))
 });
-static CREDIT_CARD: Lazy = LazyLock::new(|| {
-    fixed(concat!(
+static CREDIT_CARD: LazyRegex = LazyLock::new(|| {
+    static_regex(concat!(
         r"^(?:4[0-9]{12}(?:[0-9]{3})?|5[1-5][0-9]{14}|6(?:011|5[0-9][0-9])[0-9]{12}",
         r"|3[47][0-9]{13}|3(?:0[0-5]|[68][0-9])[0-9]{11}|(?:2131|1800|35[0-9]{3})[0-9]{11})$"
     ))
 });
-static SHORT_NAME: Lazy = LazyLock::new(|| fixed(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"));
-static LONG_NAME: Lazy =
-    LazyLock::new(|| fixed(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$"));
-/// `time.ParseDuration`.
-static GO_DURATION: Lazy = LazyLock::new(|| {
-    fixed(r"^[+-]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|\u{b5}s|\u{3bc}s|ms|s|m|h))+)$")
+static SHORT_NAME: LazyRegex = LazyLock::new(|| static_regex(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"));
+static LONG_NAME: LazyRegex = LazyLock::new(|| {
+    static_regex(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")
 });
-static DURATION_PART: Lazy = LazyLock::new(|| fixed(r"([0-9]+)[\t\n\f\r ]*([A-Za-z\u{b5}]+)"));
+/// The syntax that `time.ParseDuration` accepts.
+static GO_DURATION: LazyRegex = LazyLock::new(|| {
+    static_regex(r"^[+-]?(0|(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|\u{b5}s|\u{3bc}s|ms|s|m|h))+)$")
+});
+static DURATION_PART: LazyRegex =
+    LazyLock::new(|| static_regex(r"([0-9]+)[\t\n\f\r ]*([A-Za-z\u{b5}]+)"));
 
-/// Go's `mail.ParseAddress` without comments and routes: `a@b`, `<a@b>`, `Name <a@b>`.
+/// Accepts `a@b`, `<a@b>` and `Name <a@b>` like Go's `mail.ParseAddress`, but not comments or
+/// routes.
 fn is_email(text: &str) -> bool {
     let text = text.trim();
     let address = match text.strip_suffix('>') {
@@ -140,7 +144,7 @@ fn is_hostname(text: &str) -> bool {
     text.len() <= 255 && matches(&HOSTNAME, text) && text.split('.').all(|part| part.len() <= 63)
 }
 
-/// Leading zeros are tolerated, as by Go before 1.17 (`ParseIPSloppy`).
+/// Parses an IPv4 address, allowing leading zeros as Go did before 1.17 (`ParseIPSloppy`).
 fn parse_ipv4(text: &str) -> Option<Ipv4Addr> {
     let mut octets = [0; 4];
     let mut parts = text.split('.');
@@ -155,7 +159,7 @@ fn parse_ipv4(text: &str) -> Option<Ipv4Addr> {
 }
 
 fn is_ipv4(text: &str) -> bool {
-    // An IPv6 address that ends in dotted form passes, as in Go.
+    // Like Go, accept an IPv6 address that ends in dotted notation.
     text.contains('.') && (parse_ipv4(text).is_some() || text.parse::<Ipv6Addr>().is_ok())
 }
 
@@ -173,7 +177,8 @@ fn is_cidr(text: &str) -> bool {
         && bits.parse::<u32>().is_ok_and(|n| n <= max)
 }
 
-/// Go's `net.ParseMAC`: 6, 8 or 20 bytes in colons or dashes, or in dotted groups of four digits.
+/// Matches Go's `net.ParseMAC`: 6, 8 or 20 bytes, separated by colons or dashes, or in dotted
+/// groups of four digits.
 fn is_mac(text: &str) -> bool {
     let groups = |separator: char, digits: usize| {
         let mut n = 0;
@@ -186,12 +191,12 @@ fn is_mac(text: &str) -> bool {
     groups(':', 2) || groups('-', 2) || groups('.', 4)
 }
 
-fn book_digits(text: &str) -> String {
+fn strip_isbn_separators(text: &str) -> String {
     text.chars().filter(|c| !matches!(c, '-' | ' ' | '\t' | '\n' | '\x0c' | '\r')).collect()
 }
 
 fn is_isbn10(text: &str) -> bool {
-    let text = book_digits(text);
+    let text = strip_isbn_separators(text);
     let bytes = text.as_bytes();
     if bytes.len() != 10 || !bytes[..9].iter().all(u8::is_ascii_digit) {
         return false;
@@ -206,7 +211,7 @@ fn is_isbn10(text: &str) -> bool {
 }
 
 fn is_isbn13(text: &str) -> bool {
-    let text = book_digits(text);
+    let text = strip_isbn_separators(text);
     let bytes = text.as_bytes();
     if bytes.len() != 13 || !bytes.iter().all(u8::is_ascii_digit) {
         return false;
@@ -219,7 +224,7 @@ fn is_isbn13(text: &str) -> bool {
     u32::from(bytes[12] - b'0') == (10 - sum % 10) % 10
 }
 
-/// Luhn's check over the digits.
+/// Checks the issuer prefix, length and Luhn checksum.
 fn is_credit_card(text: &str) -> bool {
     let digits: String = text.chars().filter(char::is_ascii_digit).collect();
     if !matches(&CREDIT_CARD, &digits) {
@@ -237,7 +242,7 @@ fn is_credit_card(text: &str) -> bool {
     sum.is_multiple_of(10)
 }
 
-/// Go's `time.ParseDuration`, or numbers with units as Scala writes them: `2 days`.
+/// Accepts Go's `time.ParseDuration` syntax and Scala-style durations such as `2 days`.
 fn is_duration(text: &str) -> bool {
     const UNITS: [&[&str]; 8] = [
         &["ns", "nano"],
@@ -272,7 +277,7 @@ mod tests {
 
     #[test]
     fn formats() {
-        // Format, texts that hold, texts that do not.
+        // Each case is (format, valid inputs, invalid inputs).
         let cases: &[(&str, &[&str], &[&str])] = &[
             (
                 "date-time",
@@ -315,10 +320,10 @@ mod tests {
         for (name, good, bad) in cases {
             let format = Format::parse(name, Types::STRING).expect("a known format");
             for text in *good {
-                assert!(format.holds(text), "{name} takes {text:?}");
+                assert!(format.is_valid(text), "{name} should accept {text:?}");
             }
             for text in *bad {
-                assert!(!format.holds(text), "{name} refuses {text:?}");
+                assert!(!format.is_valid(text), "{name} should reject {text:?}");
             }
         }
         assert!(Format::parse("int32", Types::STRING).is_none());

@@ -1,5 +1,5 @@
-//! `x-kubernetes-list-type`: the items of a set, and the keys of a map's items, are unique
-//! (`apiserver/schema/listtype/validation.go`).
+//! Enforces `x-kubernetes-list-type`: sets must have unique items, and map lists must have unique
+//! keys (`apiserver/schema/listtype/validation.go`).
 
 use std::collections::HashMap;
 
@@ -35,8 +35,8 @@ pub fn validate(value: &Value, node: &Node, path: &Path<'_>, errors: &mut Vec<Fi
         Value::Array(list) => {
             match &node.list {
                 ListType::Atomic => {}
-                ListType::Set => set(list, path, errors),
-                ListType::Map(keys) => map(list, keys, path, errors),
+                ListType::Set => validate_set(list, path, errors),
+                ListType::Map(keys) => validate_map_list(list, keys, path, errors),
             }
             if let Some(items) = &node.items {
                 for (i, item) in list.iter().enumerate() {
@@ -48,45 +48,50 @@ pub fn validate(value: &Value, node: &Node, path: &Path<'_>, errors: &mut Vec<Fi
     }
 }
 
-fn set(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    for at in repeated(list.iter().map(Value::to_string)) {
-        errors.push(FieldError::duplicate(path.index(at), list[at].clone()));
+fn validate_set(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError>) {
+    for index in duplicate_indices(list.iter().map(Value::to_string)) {
+        errors.push(FieldError::duplicate(path.index(index), list[index].clone()));
     }
 }
 
-fn map(list: &[Value], keys: &[Box<str>], path: &Path<'_>, errors: &mut Vec<FieldError>) {
-    if let Some(at) = list.iter().position(|item| !item.is_null() && !item.is_object()) {
-        let why = "must be an object for an array of list-type map";
-        errors.push(FieldError::invalid(path.index(at), list[at].clone(), why));
+fn validate_map_list(
+    list: &[Value],
+    keys: &[Box<str>],
+    path: &Path<'_>,
+    errors: &mut Vec<FieldError>,
+) {
+    if let Some(index) = list.iter().position(|item| !item.is_null() && !item.is_object()) {
+        let detail = "must be an object for an array of list-type map";
+        errors.push(FieldError::invalid(path.index(index), list[index].clone(), detail));
         return;
     }
     if list.len() < 2 {
         return;
     }
-    let all: Vec<Value> = list.iter().map(|item| Value::Object(key_of(item, keys))).collect();
-    for at in repeated(all.iter().map(Value::to_string)) {
-        errors.push(FieldError::duplicate(path.index(at), all[at].clone()));
+    let item_keys: Vec<Value> = list.iter().map(|item| Value::Object(key_of(item, keys))).collect();
+    for index in duplicate_indices(item_keys.iter().map(Value::to_string)) {
+        errors.push(FieldError::duplicate(path.index(index), item_keys[index].clone()));
     }
 }
 
-/// The item's key members, those that it has.
+/// Returns the key fields that are present in `item`.
 pub fn key_of(item: &Value, keys: &[Box<str>]) -> Object {
     let member = |key: &str| item.get(key).map(|value| (key.to_owned(), value.clone()));
     keys.iter().filter_map(|key| member(key)).collect()
 }
 
-/// The index of each value's second appearance.
-fn repeated(texts: impl ExactSizeIterator<Item = String>) -> Vec<usize> {
-    if texts.len() < 2 {
+/// Returns the index of the second occurrence of each duplicated value.
+fn duplicate_indices(values: impl ExactSizeIterator<Item = String>) -> Vec<usize> {
+    if values.len() < 2 {
         return Vec::new();
     }
-    let mut seen: HashMap<String, usize> = HashMap::with_capacity(texts.len());
+    let mut seen: HashMap<String, usize> = HashMap::with_capacity(values.len());
     let mut out = Vec::new();
-    for (at, text) in texts.enumerate() {
+    for (index, text) in values.enumerate() {
         let n = seen.entry(text).or_default();
         *n += 1;
         if *n == 2 {
-            out.push(at);
+            out.push(index);
         }
     }
     out

@@ -1,67 +1,70 @@
-//! The checks of numbers: bounds, multiples, and the range of their type and format.
+//! Validates numbers against bounds, `multipleOf`, and the range of their type and format.
 
 use fp_go::display_float;
 use fp_object::Value;
-use fp_object::field::{Bad, ErrorType, Path};
+use fp_object::field::{BadValue, ErrorType, Path};
 
-use super::{Found, Raw, shown};
+use super::{PendingError, Validator, format_path};
 use crate::structural::node::{Bound, Node};
 use crate::structural::types::Types;
 use crate::structural::value::{Number, is_json_integer};
 
-impl Found<'_> {
-    pub fn number(&mut self, number: Number, node: &Node, path: &Path<'_>) {
-        let range = Range::of(node);
-        self.in_range(&range, number, "Checked", path);
+impl Validator<'_> {
+    pub fn check_number(&mut self, number: Number, node: &Node, path: &Path<'_>) {
+        let range = NumberRange::of(node);
+        self.check_range(&range, number, "Checked", path);
         let Some(checks) = &node.checks else { return };
         if let Some(factor) = checks.multiple_of {
-            let fits = self.in_range(&range, Number::Float(factor), "MultipleOf", path);
-            self.multiple_of(number, factor, fits, path);
+            let fits = self.check_range(&range, Number::Float(factor), "MultipleOf", path);
+            self.check_multiple_of(number, factor, fits, path);
         }
         if let Some(Bound { value, exclusive }) = checks.minimum {
-            let fits = self.in_range(&range, Number::Float(value), "Minimum boundary", path);
-            let words = if exclusive { "greater than" } else { "greater than or equal to" };
-            self.bound(number, value, fits, words, path, |order| {
+            let fits = self.check_range(&range, Number::Float(value), "Minimum boundary", path);
+            let relation = if exclusive { "greater than" } else { "greater than or equal to" };
+            self.check_bound(number, value, fits, relation, path, |order| {
                 order.is_gt() || (!exclusive && order.is_eq())
             });
         }
         if let Some(Bound { value, exclusive }) = checks.maximum {
-            let fits = self.in_range(&range, Number::Float(value), "Maximum boundary", path);
-            let words = if exclusive { "less than" } else { "less than or equal to" };
-            self.bound(number, value, fits, words, path, |order| {
+            let fits = self.check_range(&range, Number::Float(value), "Maximum boundary", path);
+            let relation = if exclusive { "less than" } else { "less than or equal to" };
+            self.check_bound(number, value, fits, relation, path, |order| {
                 order.is_lt() || (!exclusive && order.is_eq())
             });
         }
     }
 
-    /// Compares as integers when the value is one, as Kubernetes does: the bound is then cut.
-    fn bound(
+    /// Checks a minimum or maximum. Like Kubernetes, truncates the bound when comparing it with an
+    /// integer, provided that the bound fits the schema's type.
+    fn check_bound(
         &mut self,
         number: Number,
         bound: f64,
-        native: bool,
-        words: &str,
+        fits_type: bool,
+        relation: &str,
         path: &Path<'_>,
-        holds: impl Fn(std::cmp::Ordering) -> bool,
+        is_satisfied: impl Fn(std::cmp::Ordering) -> bool,
     ) {
-        let (order, shown) = match number {
-            Number::Int(n) if native => (Some(n.cmp(&(bound as i64))), (bound as i64).to_string()),
+        let (order, bound_text) = match number {
+            Number::Int(n) if fits_type => {
+                (Some(n.cmp(&(bound as i64))), (bound as i64).to_string())
+            }
             other => (other.as_f64().partial_cmp(&bound), display_float(bound)),
         };
-        if !order.is_some_and(holds) {
-            let bad = if native { number_value(number) } else { number.as_f64().into() };
+        if !order.is_some_and(is_satisfied) {
+            let bad_value = if fits_type { number_value(number) } else { number.as_f64().into() };
             self.fail(
                 ErrorType::Invalid,
                 path,
-                Bad::Value(bad),
-                &format!("should be {words} {shown}"),
+                BadValue::Value(bad_value),
+                &format!("should be {relation} {bound_text}"),
             );
         }
     }
 
-    fn multiple_of(&mut self, number: Number, factor: f64, native: bool, path: &Path<'_>) {
-        let (positive, holds, text) = match number {
-            Number::Int(n) if native => {
+    fn check_multiple_of(&mut self, number: Number, factor: f64, fits_type: bool, path: &Path<'_>) {
+        let (positive, is_satisfied, text) = match number {
+            Number::Int(n) if fits_type => {
                 let factor = factor as i64;
                 (factor > 0, factor > 0 && n % factor == 0, factor.to_string())
             }
@@ -72,45 +75,56 @@ impl Found<'_> {
             }
         };
         if !positive {
-            let name = shown(path);
+            let name = format_path(path);
             let message = format!("factor MultipleOf declared for {name} must be positive: {text}");
-            let bad = Bad::Text(text);
-            self.add(Raw::told(ErrorType::Invalid, Some(name), bad, message));
-        } else if !holds {
-            let bad = if native { number_value(number) } else { number.as_f64().into() };
+            let bad_value = BadValue::Text(text);
+            self.add(PendingError::from_message(
+                ErrorType::Invalid,
+                Some(name),
+                bad_value,
+                message,
+            ));
+        } else if !is_satisfied {
+            let bad_value = if fits_type { number_value(number) } else { number.as_f64().into() };
             self.fail(
                 ErrorType::Invalid,
                 path,
-                Bad::Value(bad),
+                BadValue::Value(bad_value),
                 &format!("should be a multiple of {text}"),
             );
         }
     }
 
-    fn in_range(&mut self, range: &Range, number: Number, what: &str, path: &Path<'_>) -> bool {
+    fn check_range(
+        &mut self,
+        range: &NumberRange,
+        number: Number,
+        label: &str,
+        path: &Path<'_>,
+    ) -> bool {
         let fits = range.fits(number);
         if !fits {
             let format = match range.format {
                 "" => " (default format)".to_owned(),
                 name => format!(" with format {name}"),
             };
-            self.plain(format!(
-                "{what} value must be of type {}{format} in {}",
+            self.fail_without_path(format!(
+                "{label} value must be of type {}{format} in {}",
                 range.kind,
-                shown(path)
+                format_path(path)
             ));
         }
         fits
     }
 }
 
-/// What a number must fit into by its type and format.
-struct Range {
+/// The type and format that determine the valid range of a number.
+struct NumberRange {
     kind: &'static str,
     format: &'static str,
 }
 
-impl Range {
+impl NumberRange {
     pub(crate) fn of(node: &Node) -> Self {
         let format = node.format.as_ref().map_or("", |f| &*f.name);
         let known =
@@ -123,10 +137,10 @@ impl Range {
     }
 
     fn fits(&self, number: Number) -> bool {
-        // Two to the power of 63: the first float beyond an int64.
-        const BEYOND: f64 = 9_223_372_036_854_775_808.0;
+        // 2^63, the smallest float that overflows an `i64`.
+        const I64_LIMIT: f64 = 9_223_372_036_854_775_808.0;
         let whole =
-            |f: f64| (f.fract() == 0.0 && (-BEYOND..BEYOND).contains(&f)).then_some(f as i64);
+            |f: f64| (f.fract() == 0.0 && (-I64_LIMIT..I64_LIMIT).contains(&f)).then_some(f as i64);
         let integer = match number {
             Number::Int(n) => Some(n),
             Number::Float(f) => whole(f),

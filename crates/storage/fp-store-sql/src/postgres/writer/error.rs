@@ -3,17 +3,17 @@
 use fp_base::error_chain;
 use tokio_postgres::error::SqlState;
 
-/// Why a transaction did not end well.
-pub(super) enum Fault {
-    /// Rolled back: nothing is written. With what the server said, if it did.
-    Unwritten(String, Option<SqlState>),
-    /// It may be written or not.
+/// A failed transaction.
+pub(super) enum CommitError {
+    /// Nothing was written. Includes the server's error code, if there is one.
+    RolledBack(String, Option<SqlState>),
+    /// The transaction may or may not have committed.
     Unknown(String),
 }
 
-impl From<tokio_postgres::Error> for Fault {
-    /// For what comes before COMMIT.
+impl From<tokio_postgres::Error> for CommitError {
+    /// Only valid for errors that occur before COMMIT is sent.
     fn from(e: tokio_postgres::Error) -> Self {
-        Self::Unwritten(error_chain(&e), e.code().cloned())
+        Self::RolledBack(error_chain(&e), e.code().cloned())
     }
 }

@@ -1,5 +1,5 @@
-//! Old values and whether they are still the same: a rule that does not look at `oldSelf` is not
-//! held against what was stored so before (`apiserver/pkg/cel/common/equality.go`).
+//! Ratcheting for CEL rules: an unchanged value may keep violating a rule that does not use
+//! `oldSelf` (`apiserver/pkg/cel/common/equality.go`).
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -9,39 +9,39 @@ use fp_object::{Object, Value};
 use crate::structural::node::{ListType, Node};
 use crate::structural::validate::lists;
 
-/// The items of an old list, by their keys if it has any.
-pub struct Old<'v> {
+/// The items of an old list, indexed by key. Empty unless the list has type `map`.
+pub struct OldListIndex<'v> {
     by_key: HashMap<String, &'v Value>,
     list: &'v ListType,
 }
 
-impl<'v> Old<'v> {
-    pub fn of(items: Option<&'v Vec<Value>>, list: &'v ListType) -> Self {
+impl<'v> OldListIndex<'v> {
+    pub fn build(items: Option<&'v Vec<Value>>, list: &'v ListType) -> Self {
         let mut by_key = HashMap::new();
         for item in items.into_iter().flatten() {
-            if let Some(key) = key(item, list) {
-                // The first of two with one key counts.
+            if let Some(key) = item_key(item, list) {
+                // If a key is duplicated, the first item wins.
                 by_key.entry(key).or_insert(item);
             }
         }
         Self { by_key, list }
     }
 
-    /// The counterpart of an item; only lists of type map have any.
+    /// Returns the old item that has the same key as `item`.
     pub fn find(&self, item: &Value) -> Option<&'v Value> {
         if self.by_key.is_empty() {
             return None;
         }
-        self.by_key.get(&key(item, self.list)?).copied()
+        self.by_key.get(&item_key(item, self.list)?).copied()
     }
 }
 
-/// A value and its counterpart in the old object, compared once if it is asked for. What has no
-/// counterpart is as the value around it that has one.
-pub struct Same<'v> {
+/// A lazy, cached comparison of a value with its counterpart in the old object. A value without a
+/// counterpart uses the result of its nearest ancestor that has one.
+pub struct Comparison<'v> {
     pair: Option<Pair<'v>>,
-    around: Option<&'v Same<'v>>,
-    known: Cell<Option<bool>>,
+    parent: Option<&'v Comparison<'v>>,
+    cached: Cell<Option<bool>>,
 }
 
 enum Pair<'v> {
@@ -49,31 +49,38 @@ enum Pair<'v> {
     Values(&'v Value, &'v Value, &'v Node),
 }
 
-impl<'v> Same<'v> {
-    pub fn of_objects(new: &'v Object, old: Option<&'v Object>, node: &'v Node) -> Self {
+impl<'v> Comparison<'v> {
+    pub fn for_root(new: &'v Object, old: Option<&'v Object>, node: &'v Node) -> Self {
         let pair = old.map(|old| Pair::Roots(new, old, node));
-        Self { pair, around: None, known: Cell::new(None) }
+        Self { pair, parent: None, cached: Cell::new(None) }
     }
 
-    /// Of a value directly inside.
-    pub fn child<'c>(&'c self, new: &'c Value, old: Option<&'c Value>, node: &'c Node) -> Same<'c>
+    /// Returns the comparison for a direct child.
+    pub fn child<'c>(
+        &'c self,
+        new: &'c Value,
+        old: Option<&'c Value>,
+        node: &'c Node,
+    ) -> Comparison<'c>
     where
         'v: 'c,
     {
         let pair = old.map(|old| Pair::Values(new, old, node));
-        Same { pair, around: Some(self), known: Cell::new(None) }
+        Comparison { pair, parent: Some(self), cached: Cell::new(None) }
     }
 
-    pub fn holds(&self) -> bool {
-        let Some(pair) = &self.pair else { return self.around.is_some_and(Same::holds) };
-        if let Some(known) = self.known.get() {
-            return known;
+    pub fn is_unchanged(&self) -> bool {
+        let Some(pair) = &self.pair else {
+            return self.parent.is_some_and(Comparison::is_unchanged);
+        };
+        if let Some(cached) = self.cached.get() {
+            return cached;
         }
         let same = match pair {
             Pair::Roots(new, old, node) => are_same_objects(new, old, node),
             Pair::Values(new, old, node) => are_same(new, old, node),
         };
-        self.known.set(Some(same));
+        self.cached.set(Some(same));
         same
     }
 }
@@ -87,7 +94,7 @@ fn are_same(new: &Value, old: &Value, node: &Node) -> bool {
             let (ListType::Map(_), Some(items)) = (&node.list, &node.items) else {
                 return new == old;
             };
-            let old = Old::of(Some(old), &node.list);
+            let old = OldListIndex::build(Some(old), &node.list);
             new.iter().all(|item| old.find(item).is_some_and(|old| are_same(item, old, items)))
         }
         (Value::Object(new), Value::Object(old)) => are_same_objects(new, old, node),
@@ -95,7 +102,7 @@ fn are_same(new: &Value, old: &Value, node: &Node) -> bool {
     }
 }
 
-/// A member that the schema does not know makes a difference by itself.
+/// Compares two objects. A member without a schema always counts as changed.
 fn are_same_objects(new: &Object, old: &Object, node: &Node) -> bool {
     new.len() == old.len()
         && new.iter().all(|(name, value)| {
@@ -104,8 +111,8 @@ fn are_same_objects(new: &Object, old: &Object, node: &Node) -> bool {
         })
 }
 
-/// The keys of an item in a list of type map.
-pub(super) fn key(item: &Value, list: &ListType) -> Option<String> {
+/// Returns the key of an item in a list of type `map`.
+pub(super) fn item_key(item: &Value, list: &ListType) -> Option<String> {
     let ListType::Map(keys) = list else { return None };
     item.is_object().then(|| fp_object::json::to_string(&lists::key_of(item, keys)))
 }
