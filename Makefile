@@ -1,5 +1,4 @@
-# Everything a person or CI runs. Build results go to one folder outside the checkout, so that a
-# fresh clone does not build again what an older one has built.
+# Build output goes to a directory outside the checkout, so that a fresh clone can reuse it.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/ferroplane/target
 TOOLS := $(HOME)/.cache/ferroplane/tools
 PREFIX ?= /usr/local
@@ -13,18 +12,18 @@ IT := --workspace --test it
 
 .PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale fairness writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
 
-## run: build the server and start it (embedded store, files in .kcp); ARGS are start's flags
+## run: build and start the server, with its files in .kcp; ARGS holds the flags for `ferroplane start`
 run: build
 	exec $(CARGO_TARGET_DIR)/release/ferroplane start $(ARGS)
 
 build: need
 	$(CARGO) build --release --locked --package ferroplane
 
-# What the tests drive: a second build for speed would take longer than it saves.
+# The tests use a debug build, because a release build would take longer than it saves.
 debug: need
 	$(CARGO) build --locked --package ferroplane
 
-## test: formatting, lints, the house's own checks, unit, conformance and integration tests
+## test: check formatting, lints and structure, and run the unit, conformance and integration tests
 test: check unit integration
 
 check: need need-deny
@@ -37,9 +36,8 @@ unit: need need-postgres etcd
 	$(CARGO) build --workspace --locked --exclude it --examples
 	TOOLS=$(TOOLS) $(CARGO) test --workspace --locked --exclude it --tests
 
-# What knows nothing of the store runs on PostgreSQL and on etcd as well (left out are the test that
-# compacts the SQLite file, and bodies that no store sees). With KCP_BIN and KINE_BIN (a Go kcp
-# and a kine) the exchange of stores is tested too.
+# Tests that are independent of the store also run on PostgreSQL and etcd. If KCP_BIN and KINE_BIN
+# name a Go kcp and a kine binary, the tests also exchange stores with them.
 integration: need need-postgres tools debug
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT)
@@ -55,12 +53,12 @@ crash-test: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) CRASH_SECS=600 \
 	  $(CARGO) test --locked $(IT) crash -- --nocapture
 
-## leader-test: fifty leaders stopped, fifty paused past their leases, on PostgreSQL
+## leader-test: stop fifty leaders and pause fifty past their lease, on PostgreSQL
 leader-test: need need-postgres tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) LEADER_ROUNDS=50 \
 	  $(CARGO) test --locked $(IT) leader -- --nocapture
 
-## siege: ten minutes of attacks on a server with several tenants, and how long others wait meanwhile
+## siege: attack a server for ten minutes and measure the latency of the other tenants
 siege: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) SIEGE_SECS=600 \
 	  $(CARGO) test --locked $(IT) siege -- --nocapture
@@ -77,26 +75,26 @@ fairness: need-go build
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls
 
-## rolls: 20 rolls under the load of Go, Rust, curl, Python and Node clients, also through Caddy, and 50 kills beside a standby; with KCP_BIN (a Go kcp) its rolls side by side, and the way from it and back
+## rolls: run 20 rolls and 50 failovers under load; with KCP_BIN, also roll Go kcp and migrate from and to it
 rolls: need tools writers build
 	$(CARGO) build --locked $(ROLLS)
 	$(ROLLS_BIN) roll --caddy $${KCP_BIN:+--kind ferroplane --kind kcp}
 	$(ROLLS_BIN) kill
 	if test -n "$$KCP_BIN"; then $(ROLLS_BIN) migrate; fi
 
-# Not in `test`: kube and what it needs build for minutes.
-## rolls-test: lints and tests of the program behind `rolls`, and a short run of it
+# This is not part of `test`, because kube and its dependencies take minutes to build.
+## rolls-test: lint and test the program behind `rolls`
 rolls-test: need need-deny tools writers build
 	$(CARGO) fmt $(ROLLS) --check
 	$(CARGO) clippy $(ROLLS) --all-targets --locked -- -D warnings
 	$(TOOLS)/bin/cargo-deny --log-level error $(ROLLS) --locked check bans licenses sources
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO) test --locked $(ROLLS)
 
-## fuzz: hostile input, ten minutes for each reader (a minute for all of them is in the unit tests)
+## fuzz: fuzz each parser for ten minutes (the unit tests fuzz all of them for one minute)
 fuzz: need
 	FUZZ_SECS=600 $(CARGO) test --locked --profile fuzz --package fuzz -- --nocapture
 
-## histories: 200 short runs of each backend with a fault in each, and what the recorded histories say
+## histories: run each store 200 times with an injected fault and check the recorded histories
 histories: need need-postgres etcd
 	$(CARGO) build --locked --package history
 	for backend in memory sqlite postgres etcd grpc; do \
@@ -131,7 +129,7 @@ apiextensions-suite: need need-go build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane SUITE=$(TOOLS)/apiextensions OUT=$(TOOLS)/apiextensions-suite \
 	  sh tests/tools/apiextsuite/run.sh
 
-## k8s-e2e: Kubernetes' own end-to-end tests that need no node, in a workspace, held against tests/oracle/e2e
+## k8s-e2e: run the Kubernetes end-to-end tests that need no node, and compare the results with tests/oracle/e2e
 k8s-e2e: need need-go tools build
 	cd tests/tools/k8se2e && $(GO) build -o $(TOOLS)/k8se2e .
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane KUBECTL=$(TOOLS)/kubectl K8SE2E=$(TOOLS)/k8se2e \
@@ -144,8 +142,7 @@ install: build
 	for name in kubectl-ws kubectl-kcp kubectl-create_workspace kubectl-create-workspace; do \
 	  ln -sf ferroplane $(PREFIX)/bin/$$name; done
 
-# The test programs in Go: kubectl at a current version, client-go clients, etcd, and the field
-# manager of Kubernetes, which fp-apply is held against.
+# Builds the Go programs that the tests use.
 tools: need-go need-caddy need-promtool etcd
 	mkdir -p $(TOOLS)
 	cd tests/tools/kubectl && $(GO) build -o $(TOOLS)/kubectl .
@@ -164,7 +161,7 @@ writers: need-go
 	python3 -m venv $(TOOLS)/python
 	$(TOOLS)/python/bin/pip install --quiet -r tests/tools/writers/requirements.txt
 
-# The server that the tests of the store on etcd start: Debian's is older than 3.5.
+# The tests build their own etcd, because Debian's is older than 3.5.
 etcd: need-go
 	mkdir -p $(TOOLS)
 	cd tests/tools/etcd && $(GO) build -o $(TOOLS)/etcd .
@@ -178,8 +175,8 @@ need-deny:
 	@test -x $(TOOLS)/bin/cargo-deny || { echo "building cargo-deny (checks deny.toml), once"; \
 	  $(CARGO) install --quiet --debug --locked --root $(TOOLS) cargo-deny@0.20.2; }
 
-# The tests start servers of their own, in temporary folders, as an unprivileged user. The package
-# must not start one: create_main_cluster is off while it is installed.
+# The tests start their own servers in temporary directories. Turning off create_main_cluster stops
+# the package from starting one.
 need-postgres:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || { \
 	  echo "installing postgresql with apt-get (the tests of the PostgreSQL store start one)"; \
@@ -187,20 +184,20 @@ need-postgres:
 	  sed -i 's/^#*create_main_cluster.*/create_main_cluster = false/' /etc/postgresql-common/createcluster.conf && \
 	  apt-get install -y -qq postgresql; }
 
-# What the tests of deploy/caddy run. Debian's package is unpacked, not installed: an installed one
-# serves port 80 of this host. Where it cannot be had, those tests say that they did not run.
+# Tests deploy/caddy. The Debian package is only unpacked, because installing it starts a server on
+# port 80. If it is unavailable, those tests are skipped.
 need-caddy:
 	@test -x $(TOOLS)/caddy || { mkdir -p $(TOOLS)/caddy-package && cd $(TOOLS)/caddy-package && \
 	  { apt-get download -qq caddy || { apt-get update -qq && apt-get download -qq caddy; }; } && \
 	  dpkg-deb -x caddy_*.deb . && install usr/bin/caddy ../caddy; } 2>/dev/null || \
-	  echo "caddy is missing, and apt-get has no package of it: the tests of deploy/caddy will not run"
+	  echo "caddy is missing, and apt-get cannot find it: the tests of deploy/caddy will not run"
 
 # Tests the alert rules. Unpacked like Caddy, so that no server is installed.
 need-promtool:
 	@test -x $(TOOLS)/promtool || { mkdir -p $(TOOLS)/prometheus-package && cd $(TOOLS)/prometheus-package && \
 	  { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && \
 	  dpkg-deb -x prometheus_*.deb . && install usr/bin/promtool ../promtool; } 2>/dev/null || \
-	  echo "promtool is missing, and apt-get has no package of it: the alert rules will not be tested"
+	  echo "promtool is missing, and apt-get cannot find it: the alert rules will not be tested"
 
 need-go:
 	@command -v $(GO) >/dev/null || { echo "go (1.26 or newer) is missing: the tests build kubectl with it"; exit 1; }

@@ -1,4 +1,4 @@
-# The output of `kubectl explain` with a checksum in place of each text about a type or a field.
+# Replaces each description in the output of `kubectl explain` with a checksum.
 function flush() {
     if (text == "") return
     fflush()

@@ -1,12 +1,10 @@
 #!/bin/sh
-# Runs each test of the suite alone, with a time limit, against one server, and prints a line for
-# each. Needs FERROPLANE (the binary), SUITE (the copy of the module, with our fixtures in it) and
-# OUT (a folder for logs); ONLY narrows the tests by a regular expression. With KUBECONFIG the
-# server is one that runs already.
+# Runs each test separately against one server, with a timeout, and prints one line per test. Set
+# FERROPLANE (the binary), SUITE (a copy of the module with our fixtures) and OUT (a log
+# directory). ONLY selects tests by regular expression. Set KUBECONFIG to use a running server.
 set -u
 limit_secs=${LIMIT_SECS:-180}
-# They turn feature gates of their own process, in which another server would run: CBOR on, field
-# selectors and ratcheting off.
+# These tests set feature gates in their own process, which has no effect on our server.
 elsewhere="TestCBORStorageEnablement TestCBORServingEnablement TestFieldSelectorDropFields
 TestFieldSelectorDisablement TestRatchetingDropFields"
 mkdir -p "$OUT"
@@ -24,7 +22,7 @@ if [ -z "${KUBECONFIG:-}" ]; then
   trap stop EXIT
   trap 'exit 1' INT TERM
   root=$(mktemp -d)
-  # The server and the etcd that some tests look into are two programs on one file.
+  # Some tests read etcd directly, so a second process serves the same database file to them.
   etcd=$(free_port)
   port=$(free_port)
   "$FERROPLANE" store --endpoint="sqlite://$root/state.db" --listen-address="127.0.0.1:$etcd" \

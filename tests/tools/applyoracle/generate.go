@@ -10,7 +10,8 @@ var texts = []string{"a", "b", "c"}
 
 const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
-// config is what a manager applies: something new, or what it applied before with a change or none.
+// config returns the object that a manager applies: a new one, or its previous one with optional
+// changes.
 func (h *history) config(s *step) map[string]any {
 	key := s.Manager + s.Version + s.Sub
 	config := h.applied[key]
@@ -35,7 +36,7 @@ func (h *history) config(s *step) map[string]any {
 	return config
 }
 
-// update is the live object with changes; its managed fields are sent back, or not.
+// update returns a modified copy of the live object, with or without its managed fields.
 func (h *history) update(s *step) map[string]any {
 	if h.live == nil {
 		return h.fresh(s.Version, "")
@@ -65,7 +66,8 @@ func (h *history) update(s *step) map[string]any {
 	return next
 }
 
-// alter changes managed fields as a client may: another version, a field that is not there.
+// alter edits the managed fields as a client might, for example to name another version or a
+// missing field.
 func (h *history) alter(object map[string]any) {
 	entries, _, _ := unstructured.NestedSlice(object, "metadata", "managedFields")
 	if len(entries) == 0 {
@@ -120,7 +122,7 @@ func (h *history) metadata() map[string]any {
 
 func (h *history) text() string { return texts[h.random.Intn(len(texts))] }
 
-// schema is what values of the kind are made by; nil makes anything.
+// schema returns the schema for generating values of the kind. With nil, any value is allowed.
 func (h *history) schema(version string) map[string]any {
 	schema := h.kind.versions[version]
 	if schema == nil {
@@ -130,7 +132,7 @@ func (h *history) schema(version string) map[string]any {
 	return schema
 }
 
-// value makes a value of a schema.
+// value generates a value that matches a schema.
 func (h *history) value(schema map[string]any, depth int) any {
 	if schema["x-kubernetes-int-or-string"] == true {
 		if h.pick(2) {
@@ -206,7 +208,8 @@ func (h *history) object(schema map[string]any, depth int) map[string]any {
 	return out
 }
 
-// isOpen says that unknown fields are made: not where another version would not know them.
+// isOpen reports whether to generate unknown fields. They are omitted if another version would drop
+// them.
 func isOpen(schema map[string]any) bool {
 	return schema["x-kubernetes-preserve-unknown-fields"] == true && schema["x-generate"] != false
 }
@@ -261,7 +264,7 @@ func print(value, otherwise any) string {
 	text := object(map[string]any{"v": value})
 	data, err := text.MarshalJSON()
 	if err != nil {
-		// Without a kind it prints nothing; the value tells enough.
+		// Printing needs a kind, so fall back to the plain value.
 		return sprint(value)
 	}
 	return string(data)

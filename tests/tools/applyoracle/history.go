@@ -33,7 +33,7 @@ type history struct {
 	kind   *kind
 	random *rand.Rand
 	seed   int64
-	// live is nil before the object is made.
+	// live is nil until the object is created.
 	live    map[string]any
 	applied map[string]map[string]any
 	n       int
@@ -102,7 +102,7 @@ func object(content map[string]any) *unstructured.Unstructured {
 	return &unstructured.Unstructured{Object: content}
 }
 
-// copyOf makes what reading the stored object makes: whole numbers are integers.
+// copyOf copies an object as if it were read from storage, so whole numbers become integers.
 func copyOf(in map[string]any) map[string]any {
 	data, err := json.Marshal(in)
 	if err != nil {
@@ -115,7 +115,7 @@ func copyOf(in map[string]any) map[string]any {
 	return out
 }
 
-// run asks the field manager, and takes the step when it goes well.
+// run calls the field manager and, on success, applies the step.
 func (h *history) run(s *step) error {
 	manager := h.kind.managers[[2]string{s.Version, s.Sub}]
 	began := time.Now().Add(-time.Minute)
@@ -148,7 +148,7 @@ func (h *history) run(s *step) error {
 	return nil
 }
 
-// setClock writes the step's time where the field manager wrote the present.
+// setClock replaces the field manager's timestamps with the time of the step.
 func setClock(object map[string]any, began time.Time, now string) error {
 	entries, _, _ := unstructured.NestedSlice(object, "metadata", "managedFields")
 	for _, entry := range entries {
@@ -171,7 +171,7 @@ func setClock(object map[string]any, began time.Time, now string) error {
 	return nil
 }
 
-// take makes the step's object the live one, of which each part has only what it may write.
+// take makes the step's result the live object. Each subresource only changes its own fields.
 func (h *history) take(s *step) {
 	next := copyOf(s.Want)
 	keep := []string{"status"}

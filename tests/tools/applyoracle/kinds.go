@@ -17,7 +17,7 @@ import (
 
 const objectMeta = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta"
 
-// kind is one kind with the field managers of its versions and parts.
+// kind holds the field managers for each version and subresource of a kind.
 type kind struct {
 	name     string
 	group    string
@@ -54,7 +54,7 @@ func readJSON(path string, into any) error {
 	return json.Unmarshal(data, into)
 }
 
-// loadKinds makes the kinds of the file, the richest first.
+// loadKinds reads the kinds from the file. The most complex kind comes first.
 func loadKinds(componentsPath, schemasPath string) ([]*kind, error) {
 	var components map[string]map[string]any
 	if err := readJSON(componentsPath, &components); err != nil {
@@ -130,7 +130,7 @@ func newKind(name string, file kindFile, components map[string]map[string]any) (
 	return k, nil
 }
 
-// resource adds what every object has, and what embedded ones have.
+// resource adds the standard object fields to a schema and its embedded resources.
 func resource(schema map[string]any, root bool) map[string]any {
 	if schema == nil {
 		return map[string]any{"type": "object"}
@@ -161,7 +161,7 @@ func resource(schema map[string]any, root bool) map[string]any {
 	return out
 }
 
-// resolve replaces references by what they refer to.
+// resolve inlines all references.
 func resolve(components map[string]map[string]any, schema map[string]any) map[string]any {
 	out := map[string]any{}
 	for key, value := range schema {
@@ -189,7 +189,7 @@ func resolve(components map[string]map[string]any, schema map[string]any) map[st
 	return out
 }
 
-// objects converts, defaults (nothing) and makes objects of a kind.
+// objects converts and creates objects of a kind. It sets no defaults.
 type objects struct{ kind *kind }
 
 func (o objects) Default(runtime.Object) {}
@@ -206,7 +206,7 @@ func (o objects) ConvertFieldLabel(schema.GroupVersionKind, string, string) (str
 	return "", "", fmt.Errorf("not used")
 }
 
-// ConvertToVersion knows the versions of the kind; spec.count of v1 is spec.amount of v2.
+// ConvertToVersion converts between versions: spec.count in v1 is spec.amount in v2.
 func (o objects) ConvertToVersion(in runtime.Object, target runtime.GroupVersioner) (runtime.Object, error) {
 	from := in.GetObjectKind().GroupVersionKind()
 	to, ok := target.KindForGroupVersionKinds([]schema.GroupVersionKind{from})

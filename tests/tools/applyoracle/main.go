@@ -1,10 +1,9 @@
-// Command applyoracle writes random histories of objects with several managers, and what the field
-// manager of k8s.io/apimachinery makes of every step: one JSON object a line.
+// Command applyoracle generates random histories of objects with several managers, and records the
+// result of each step from the field manager in k8s.io/apimachinery, as JSON lines.
 //
 //	go run . -components openapi.json -schemas schemas.json -histories N -seed S
 //
-// A step stands alone: it names its kind, the live object, what is applied or written, and what
-// comes of it. Times are steps of a made-up clock.
+// Each step contains its kind, the live object, the input and the result. Timestamps are simulated.
 package main
 
 import (
@@ -43,7 +42,7 @@ func run(components, schemas string, histories int, seed int64) error {
 	encoder := json.NewEncoder(out)
 	for i := range histories {
 		random := rand.New(rand.NewSource(seed + int64(i)))
-		// Half of the histories are of the kind that has most to it.
+		// Half of the histories use the most complex kind.
 		k := kinds[0]
 		if random.Intn(2) == 0 {
 			k = kinds[random.Intn(len(kinds))]

@@ -4,7 +4,7 @@ import "fmt"
 
 func sprint(value any) string { return fmt.Sprintf("%v;", value) }
 
-// mutated changes an object here and there.
+// mutated returns an object with a few random changes.
 func (h *history) mutated(object map[string]any, version string) map[string]any {
 	schema := h.schema(version)
 	for range 1 + h.random.Intn(3) {
@@ -99,7 +99,7 @@ func listKeys(schema map[string]any) []string {
 	return out
 }
 
-// spoil makes an object that does not fit its schema, in one place.
+// spoil makes one field of an object violate the schema.
 func (h *history) spoil(object map[string]any, version string) {
 	spec, ok := object["spec"].(map[string]any)
 	if !ok {

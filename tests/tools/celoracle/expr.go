@@ -37,7 +37,7 @@ func answerExpr(line []byte) (answer, error) {
 	return ask(env, vars, q.Expr)
 }
 
-// libraryEnvironment is made once; it takes longer than any question.
+// libraryEnvironment is built once, because that takes longer than evaluating an expression.
 var libraryEnvironment = sync.OnceValues(func() (*cel.Env, error) {
 	env, _, err := environmentOf(libraryQuestion)
 	return env, err
@@ -128,7 +128,8 @@ func evaluate(program cel.Program, vars any, got *answer) {
 	}
 }
 
-// decide allows what is asked of /healthz or of "pods"; what is "broken" fails. Its reason tells all it was asked.
+// decide allows requests for /healthz and "pods", and fails for "broken". Its reason echoes all
+// attributes.
 func decide(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
 	fields, fieldsErr := a.GetFieldSelector()
 	labels, labelsErr := a.GetLabelSelector()

@@ -1,19 +1,19 @@
-// Command celoracle answers, with Kubernetes' own packages, what an expression or a rule is worth.
-// Build: go build -o /tmp/celoracle . (in this folder). It reads JSON lines and writes one line for each.
+// Command celoracle evaluates CEL expressions and rules with Kubernetes' own packages. It reads
+// JSON lines and writes one line for each.
 //
-// Modes, by the first argument:
+// The first argument selects the mode:
 //
-//	expr      {expr, types?, values?, authorizer?, jsonpatch?}: any expression in the base environment
-//	rule      {schema, rule, messageExpression?, optionalOldSelf?, value?, oldValue?}: one rule at a schema's root
-//	library   {expr}, with the variables of questions.go, an authorizer and jsonpatch; the answer repeats the expression
-//	questions takes nothing and prints such questions, over all functions of the libraries
-//	random    prints COUNT such questions with arguments changed at random, from SEED on
-//	typed     {rule}, with schema and values of the first line of the file that RULES names; the answer repeats the rule
-//	rules     takes nothing and prints such rules
-//	validate  {schema, value, oldValue?}: all rules of a schema, as an object that is stored meets them
+//	expr      {expr, types?, values?, authorizer?, jsonpatch?}: an expression in the base environment
+//	rule      {schema, rule, messageExpression?, optionalOldSelf?, value?, oldValue?}: a rule at a schema's root
+//	library   {expr}: an expression with the variables in questions.go, an authorizer and jsonpatch
+//	questions prints inputs for "library" that cover all library functions
+//	random    prints COUNT such inputs with random arguments, starting at SEED
+//	typed     {rule}: a rule with the schema and values in the first line of the file RULES
+//	rules     prints inputs for "typed"
+//	validate  {schema, value, oldValue?}: all rules of a schema
 //
-// An answer holds `error` (of compiling) or `type`, `min`, `max` (estimated cost), and of evaluating
-// `value` or `failed`, and `cost`.
+// Compilation yields either `error`, or `type` and the estimated costs `min` and `max`. Evaluation
+// yields `value` or `failed`, and `cost`.
 package main
 
 import (

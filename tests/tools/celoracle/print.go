@@ -13,7 +13,7 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 )
 
-// print writes a value as an expression would, with the entries of maps in the order of their text.
+// print formats a value as a CEL literal, with sorted map entries.
 func print(value ref.Val) string {
 	switch v := value.(type) {
 	case types.Bool, types.Int:

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// A family is a call and what is put in for each `$n` of it.
+// A family is a call template and the values to substitute for each `$n`.
 type family struct {
 	call string
 	args [][]string
 }
 
-// wrong is put in for each argument in turn, the others as they come first.
+// wrong holds invalid values, which replace one argument at a time.
 var wrong = []string{"1", "'x'", "dyn(1)", "dyn('x')", "null", "d", "[1.5]", "1 / 0"}
 
 // libraryQuestion has the variables of every question.

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// A seed is a text and the characters that changes to it draw from.
+// A seed is a text and the characters used to mutate it.
 type seed struct {
 	texts    []string
 	alphabet string
@@ -33,7 +33,7 @@ var seeds = map[string]seed{
 	"format":   {[]string{"dns1123Label", "dns1123Subdomain", "dns1035Label", "qualifiedName", "dns1123LabelPrefix", "labelValue", "uri", "uuid", "byte", "date", "datetime"}, ""},
 }
 
-// What stands between # is drawn from the seeds; with letters to draw from it is quoted.
+// A name between # signs is replaced by a seed, which is quoted if it has characters for mutation.
 var randomCalls = []string{"ip(#ip#)", "isIP(#ip#)", "ip.isCanonical(#ip#)", "cidr(#cidr#).masked()", "cidr(#cidr#).containsIP(#ip#)", "cidr(#cidr#).containsCIDR(#cidr#)",
 	"[ip(#ip#)].map(i, [i.family() == 4, i.isUnspecified(), i.isLoopback(), i.isLinkLocalMulticast(), i.isLinkLocalUnicast(), i.isGlobalUnicast()])",
 	"quantity(#quantity#)", "quantity(#quantity#).add(quantity(#quantity#))", "quantity(#quantity#).sub(#int#)", "quantity(#quantity#).asApproximateFloat()", "quantity(#quantity#).asInteger()", "quantity(#quantity#).compareTo(quantity(#quantity#))",
@@ -43,7 +43,7 @@ var randomCalls = []string{"ip(#ip#)", "isIP(#ip#)", "ip.isCanonical(#ip#)", "ci
 	"dyn(#clause#).format([dyn(#value#), dyn(#value#)])", "#clause#.format([#value#])", "#text#.find(#regex#)", "#text#.findAll(#regex#)", "#text#.findAll(dyn(s.size() > 0 ? #regex# : s), #int#)",
 	"#list#.sort()", "#list#.max()", "#list#.isSorted()", "#list#.distinct()", "#list#.reverse()", "#list#.slice(#int#, #int#)", "sets.contains(dyn(#list#), dyn(#list#))", "sets.equivalent(dyn(#list#), dyn(#list#))", "jsonpatch.escapeKey(#text#)"}
 
-// hugeExponent is in what Go would compute with for minutes.
+// hugeExponent matches numbers that would take Go minutes to compute.
 var hugeExponent = regexp.MustCompile(`[eE][+-]?[0-9]{4,}`)
 
 func (s seed) draw(r *rand.Rand) string {
@@ -63,7 +63,7 @@ func (s seed) draw(r *rand.Rand) string {
 	return strconv.Quote(string(text))
 }
 
-// printRandom writes calls with arguments that were changed at random, the same for a seed.
+// printRandom writes calls with random arguments. The same seed gives the same calls.
 func printRandom() {
 	start, err1 := strconv.ParseInt(os.Getenv("SEED"), 10, 64)
 	n, err2 := strconv.Atoi(os.Getenv("COUNT"))

@@ -17,7 +17,7 @@ import (
 	"github.com/google/cel-go/common/types"
 )
 
-// ruleCostLimit is what a rule of a CRD may be estimated at (validation of apiextensions).
+// ruleCostLimit is the maximum estimated cost of a CRD rule in apiextensions.
 const ruleCostLimit = celconfig.RuntimeCELCostBudget
 
 type ruleQuestion struct {

@@ -10,14 +10,14 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 )
 
-// What stands in for the arguments of rules, as the schema of tests/oracle/cel/rules-libraries.jsonl has it.
+// The arguments for rules. They match the schema in tests/oracle/cel/rules-libraries.jsonl.
 var (
 	ruleTexts = []string{"self.s", "self.t", "self.l[0]", "self.m['a']", "self.o.x.y", "self.ml[0].k", "self.e", "self.id", "'1.2.3.4'", "(self.b ? self.s : self.t)", "self.s + self.e"}
 	ruleLists = []string{"self.l", "self.n", "self.un", "self.set", "self.nested", "self.ml", "self.l.map(x, x + 'y')", "self.n.filter(x, x > 1)", "self.mm['a']", "[self.s, self.t]", "self.l + self.set", "self.nested[0]"}
 	ruleTimes = []string{"self.at", "self.day", "timestamp('2024-01-01T00:00:00Z')"}
 )
 
-// ruleFamilies become rules by being put in a list that is counted.
+// ruleFamilies are expressions. Each becomes a rule by wrapping it in a list and checking its size.
 var ruleFamilies = []family{
 	{"ip($0)", [][]string{ruleTexts}}, {"isIP($0)", [][]string{ruleTexts}}, {"ip.isCanonical($0)", [][]string{ruleTexts[:4]}},
 	{"cidr($0)", [][]string{ruleTexts[:4]}}, {"isCIDR($0)", [][]string{ruleTexts[:4]}},

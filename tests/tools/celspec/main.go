@@ -1,9 +1,9 @@
-// Command celspec writes the conformance tests of the CEL specification as JSON lines, in the shape of
-// the questions of celoracle. Run: go run . FOLDER > tests/oracle/cel/spec.jsonl, where FOLDER is
-// tests/simple/testdata of the module cel.dev/expr, as `go mod download -json cel.dev/expr` tells.
+// Command celspec converts the conformance tests of the CEL specification to celoracle's JSON
+// lines. Run `go run . DIR > tests/oracle/cel/spec.jsonl`, where DIR is tests/simple/testdata in
+// the module cel.dev/expr (see `go mod download -json cel.dev/expr`).
 //
-// A line is {test, expr, types?, values?, answer: {value | failed | error}}; a test that speaks of
-// messages, or binds what JSON cannot say, is {test, skip: why}.
+// A line is {test, expr, types?, values?, answer: {value | failed | error}}. A test that needs
+// protobuf messages, or values that JSON cannot represent, becomes {test, skip: reason}.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 )
 
-// files are the tests of what Kubernetes' environment has; the rest is of extensions that it lacks.
+// files lists the tests for the features that Kubernetes enables.
 var files = []string{"basic", "comparisons", "conversions", "dynamic", "fields", "fp_math", "integer_math", "lists", "logic",
 	"macros", "macros2", "namespace", "optionals", "parse", "plumbing", "string", "timestamps", "type_deduction"}
 
@@ -78,7 +78,7 @@ func convert(path, name string, out *json.Encoder) error {
 	return nil
 }
 
-// fill writes a test; it returns why the test cannot be written.
+// fill converts a test, or returns the reason why it cannot be converted.
 func fill(l *line, t *test.SimpleTest) string {
 	if t.Container != "" {
 		return "container"

@@ -1,4 +1,4 @@
-// clientgo runs scenarios of client-go against a server and prints what a program would see.
+// clientgo runs client-go scenarios against a server and prints the results.
 //
 //	clientgo <kubeconfig> <scenario>
 //
@@ -18,8 +18,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// patience is how long a scenario may take.
-const patience = 60 * time.Second
+// scenarioTimeout is the time limit for a scenario.
+const scenarioTimeout = 60 * time.Second
 
 const namespace = "default"
 
@@ -52,7 +52,7 @@ func main() {
 			return response, err
 		})
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), scenarioTimeout)
 	defer cancel()
 	scenarios[os.Args[2]](ctx, config, seen)
 }
@@ -61,7 +61,7 @@ type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
 
-// requests counts what was answered: lists, watches by how they begin, media types.
+// requests counts lists, watches by their start mode, and responses by media type.
 type requests struct {
 	lock   sync.Mutex
 	counts map[string]int
@@ -85,7 +85,7 @@ func (r *requests) note(request *http.Request, response *http.Response) {
 	r.counts[media]++
 }
 
-// take answers a count and sets it to zero.
+// take returns a count and resets it.
 func (r *requests) take(what string) int {
 	r.lock.Lock()
 	defer r.lock.Unlock()

@@ -21,17 +21,17 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// writers is how many write; each has an object of its own.
+// writers is the number of concurrent writers. Each has its own object.
 const writers = 10
 
-// rollPatience is for as many exchanges as anybody asks for.
-const rollPatience = 10 * time.Minute
+// rollTimeout is the time limit for the roll scenario, which spans many server replacements.
+const rollTimeout = 10 * time.Minute
 
-// roll watches and writes while servers come and go behind one address: it says `ready`, and ends
-// when a line comes on stdin. What a program must not notice is told on stdout, figures on stderr.
-// ROLL_INFORMERS and ROLL_RATE (requests a second, half of them writes) make it larger.
+// roll watches and writes while servers are replaced behind one address. It prints `ready` and runs
+// until it reads a line from stdin. Disruptions go to stdout and statistics to stderr.
+// ROLL_INFORMERS and ROLL_RATE (requests per second, half of them writes) set the load.
 func roll(ctx context.Context, config *rest.Config, protocol string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollTimeout)
 	defer cancel()
 	config = rest.CopyConfig(config)
 	config.NextProtos = []string{protocol}
@@ -91,7 +91,7 @@ type tally struct {
 	ways    times
 }
 
-// times collects durations and tells how they are distributed.
+// times collects durations and reports their distribution.
 type times struct {
 	lock sync.Mutex
 	all  []time.Duration
@@ -116,7 +116,7 @@ func (t *times) String() string {
 	return fmt.Sprintf("p50 %s p99 %s max %s (%d)", at(0.5), at(0.99), at(1), len(t.all))
 }
 
-// write reads and updates an object by turns; every update raises its value by one.
+// write alternately reads and updates an object. Each update increments its value.
 func write(ctx context.Context, client kubernetes.Interface, name string, interval time.Duration, stop <-chan struct{}, tally *tally) {
 	maps := client.CoreV1().ConfigMaps(namespace)
 	tick := time.NewTicker(interval)
@@ -150,7 +150,7 @@ func write(ctx context.Context, client kubernetes.Interface, name string, interv
 	}
 }
 
-// view is what one informer shows of a writer's object: values that rise by one.
+// view tracks the values that one informer sees for a writer's object.
 type view struct {
 	object string
 	lock   sync.Mutex
@@ -192,7 +192,7 @@ func (v *view) see(obj any, added bool) {
 	}
 }
 
-// behind waits until all views show what was written last, and answers how many never do.
+// behind waits for all views to show the last write, and returns how many never do.
 func behind(ctx context.Context, views []*view, tally *tally) int {
 	n := 0
 	for _, view := range views {
@@ -214,7 +214,7 @@ func behind(ctx context.Context, views []*view, tally *tally) int {
 	return n
 }
 
-// watched follows the watches: how long none runs between one and the next of an informer.
+// watched measures the gaps between an informer's consecutive watches.
 type watched struct {
 	started atomic.Bool
 	lists   atomic.Int64

@@ -52,8 +52,8 @@ func clientset(config *rest.Config) *kubernetes.Clientset {
 	return client
 }
 
-// informer tells each event of a dynamic shared informer, and goes on when the server has been
-// started again: it says `restart` and waits for a line on stdin.
+// informer prints the events of a dynamic shared informer across a server restart. It prints
+// `restart` and continues when it reads a line from stdin.
 func informer(ctx context.Context, config *rest.Config, seen *requests) {
 	events := make(chan string, 100)
 	tell := func(what string, obj any) {
@@ -169,7 +169,7 @@ func leases(ctx context.Context, config *rest.Config, _ *requests) {
 	fmt.Println("released:", holder(lease))
 }
 
-// renewed waits for a renewal and answers who holds the lease.
+// renewed waits for a renewal and returns the lease holder.
 func renewed(ctx context.Context, client *kubernetes.Clientset) string {
 	for {
 		lease, err := client.CoordinationV1().Leases(namespace).Get(ctx, "clientgo", metav1.GetOptions{})
@@ -185,7 +185,7 @@ func holder(lease *coordinationv1.Lease) string {
 	return fmt.Sprintf("%q after %d transitions", *lease.Spec.HolderIdentity, *lease.Spec.LeaseTransitions)
 }
 
-// discover maps kinds and resources by what the server says it serves.
+// discover maps kinds to resources through discovery.
 func discover(_ context.Context, config *rest.Config, seen *requests) {
 	client, err := discovery.NewDiscoveryClientForConfig(config)
 	must(err)
@@ -215,7 +215,7 @@ func discover(_ context.Context, config *rest.Config, seen *requests) {
 	fmt.Println("ws ->", found)
 }
 
-// wait waits for states with watches that begin with what exists.
+// wait waits for object states, using watches with initial events.
 func wait(ctx context.Context, config *rest.Config, seen *requests) {
 	client := clientset(config).CoreV1().ConfigMaps(namespace)
 	_, err := client.Create(ctx, configMap("awaited", "0"), metav1.CreateOptions{})
@@ -241,7 +241,7 @@ func wait(ctx context.Context, config *rest.Config, seen *requests) {
 	fmt.Println("gone")
 }
 
-// pages lists in chunks, which is one state although objects come between.
+// pages checks that a paginated list stays consistent while objects are created.
 func pages(ctx context.Context, config *rest.Config, _ *requests) {
 	client := clientset(config).CoreV1().ConfigMaps(namespace)
 	for i := range 5 {

@@ -1,4 +1,4 @@
-// Command etcdctl is etcd's own, built from its module.
+// Command etcdctl is upstream etcdctl, built from its module.
 package main
 
 import "go.etcd.io/etcd/etcdctl/v3/ctlv3"

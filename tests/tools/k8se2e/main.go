@@ -1,14 +1,13 @@
-// Command k8se2e runs Kubernetes' own end-to-end tests, those that need no node, against one
-// workspace. It takes the flags of Kubernetes' e2e.test and two of its own:
+// Command k8se2e runs the Kubernetes end-to-end tests that need no node against one workspace. It
+// accepts the flags of e2e.test and two more:
 //
 //	k8se2e --kubeconfig=FILE --tests=TABLE --results=FILE
 //
-// TABLE is tab separated with a heading; its first two columns are a test's file below test/e2e and
-// the text of the test. Without it the tests are those that ginkgo's flags choose. In the results
-// each test that ran has a line: PASS, FAIL or SKIP, file, text, time, and why.
+// TABLE is tab-separated and has a header. Its first two columns are a test's file under test/e2e
+// and its description. Without it, ginkgo's flags select the tests. Each line of the results has
+// PASS, FAIL or SKIP, the file, the description, the duration and the reason.
 //
-// It is not e2e.test itself, because that asks for the Service of a cluster before any test, and
-// gives up where there is none.
+// We cannot use e2e.test itself, because it exits if the cluster has no "kubernetes" Service.
 package main
 
 import (
@@ -36,7 +35,7 @@ import (
 	e2etestingmanifests "k8s.io/kubernetes/test/e2e/testing-manifests"
 )
 
-// outcome is what ginkgo tells of the whole run.
+// outcome receives the overall result from ginkgo.
 type outcome struct{ failed bool }
 
 func (o *outcome) Fail() { o.failed = true }
@@ -44,7 +43,7 @@ func (o *outcome) Fail() { o.failed = true }
 // test is one row of the table.
 type test struct{ file, text string }
 
-// readTests reads the table of tests; its heading is passed over.
+// readTests reads the table of tests and skips its header.
 func readTests(path string) ([]test, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -64,8 +63,8 @@ func readTests(path string) ([]test, error) {
 	return tests, lines.Err()
 }
 
-// focus gives ginkgo's expressions for the tests: a spec's full text ends with the test's text,
-// and with labels in brackets.
+// focus returns ginkgo's focus patterns. A spec's full text ends with the test's description and
+// its labels in brackets.
 func focus(tests []test) []string {
 	expressions := make([]string, 0, len(tests))
 	for _, t := range tests {
@@ -99,7 +98,7 @@ func main() {
 	config.CopyFlags(config.Flags, flag.CommandLine)
 	framework.RegisterCommonFlags(flag.CommandLine)
 	framework.RegisterClusterFlags(flag.CommandLine)
-	// There are no nodes and no pods of a system to wait for or to look at.
+	// There are no nodes or system pods to wait for.
 	for name, value := range map[string]string{"provider": "skeleton", "num-nodes": "0",
 		"minStartupPods": "-1", "allowed-not-ready-nodes": "-1", "dump-logs-on-failure": "false"} {
 		if err := flag.Set(name, value); err != nil {

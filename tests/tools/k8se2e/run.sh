@@ -1,8 +1,7 @@
 #!/bin/sh
-# Runs the tests of TABLE against one server, in a workspace made for them, and prints what came out
-# otherwise than the table's third column says. Needs FERROPLANE (the binary), KUBECTL, K8SE2E (the
-# program of this folder), TABLE and OUT (a folder for logs). With KUBECONFIG the server is one that
-# runs already, and the workspace the one that its context names.
+# Runs the tests in TABLE in a new workspace, and prints the results that differ from its third
+# column. Set FERROPLANE, KUBECTL and K8SE2E (binaries), TABLE and OUT (a log directory). Set
+# KUBECONFIG to use its current workspace on a running server.
 set -u
 mkdir -p "$OUT"
 
@@ -36,7 +35,7 @@ fi
 
 "$K8SE2E" --kubeconfig="$KUBECONFIG" --kubectl-path="$KUBECTL" --tests="$TABLE" --ginkgo.seed=1 \
   --results="$OUT/results.tsv" >"$OUT/k8se2e.log" 2>&1
-# Ginkgo puts a test's labels behind its text.
+# Ginkgo appends a test's labels to its description.
 awk -F'\t' '
   NR == FNR { if (FNR > 1) want[$1 "\t" $2] = $3; next }
   { sub(/( \[[^]]*\])+$/, "", $3); name = $2 "\t" $3; count[$1]++; ran[name] = 1

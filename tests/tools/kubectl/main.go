@@ -1,4 +1,4 @@
-// kubectl as its published modules build it.
+// Command kubectl is upstream kubectl, built from its published modules.
 package main
 
 import (

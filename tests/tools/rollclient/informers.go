@@ -20,14 +20,14 @@ import (
 // startWait is how long the informers may take to sync.
 const startWait = 5 * time.Minute
 
-// informer is a shared informer whose events are held against the count in each object.
+// informer is a shared informer that checks its events against the write counter in each object.
 type informer struct {
 	id      int
 	place   place
 	records *records
 
 	lock sync.Mutex
-	// The last count of each object that is there, and what has been deleted.
+	// The last counter of each existing object, and the deleted objects.
 	live    map[string]int64
 	deleted map[string]bool
 	nEvents int64
@@ -109,7 +109,7 @@ func (i *informer) gone(obj any) {
 	i.deleted[name] = true
 }
 
-// counted is an object's name, and which write of it this is: 1, 2, and so on.
+// counted returns an object's name and write counter, which starts at 1.
 func counted(o *unstructured.Unstructured) (string, int64) {
 	count, err := strconv.ParseInt(o.GetAnnotations()[annotation], 10, 64)
 	must(err)
@@ -128,8 +128,7 @@ func (i *informer) tellSeen() {
 	i.records.put(record{T: "saw", Informer: i.id, Place: i.place.String(), N: i.nEvents})
 }
 
-// wrap sees the informer's own requests: lists after it has synced, and how long it is without a
-// watch.
+// wrap observes the informer's requests, to record relists and the time without an open watch.
 func (i *informer) wrap(next http.RoundTripper) http.RoundTripper {
 	return roundTrip(func(request *http.Request) (*http.Response, error) {
 		query := request.URL.Query()
@@ -170,7 +169,7 @@ func (i *informer) watchEnded() {
 	i.ended = time.Now()
 }
 
-// noted says once that a body has ended, or failed, or was closed.
+// noted is a response body that reports once when it ends, fails or is closed.
 type noted struct {
 	io.ReadCloser
 	once sync.Once

@@ -25,7 +25,7 @@ const (
 	annotation = "rolls.ferroplane.dev/count"
 	// lives is how often an object is written before it is deleted.
 	lives = 4
-	// inFlightMax is how many requests a client that has no answer goes on to send.
+	// inFlightMax is the maximum number of requests that wait for a response.
 	inFlightMax    = 100
 	requestTimeout = 30 * time.Second
 	textBytes      = 300
@@ -36,13 +36,13 @@ type kind struct {
 	name string
 }
 
-// kinds are a built-in one and a custom one, whose definition the caller makes.
+// kinds holds one built-in and one custom kind. The caller creates the CRD.
 var kinds = []kind{
 	{schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, "ConfigMap"},
 	{schema.GroupVersionResource{Group: "rolls.ferroplane.dev", Version: "v1", Resource: "loads"}, "Load"},
 }
 
-// object is one that is there, owned by who has taken it from the pool.
+// object is an existing object. The goroutine that takes it from the pool owns it.
 type object struct {
 	place   int
 	current *unstructured.Unstructured
@@ -82,7 +82,7 @@ func startLoad(config *rest.Config, places []place, name string, rate int, recor
 	return l
 }
 
-// run sends on time whether or not answers come: who waits for the server hides its pauses.
+// run sends at a fixed rate. Waiting for responses would hide the server's pauses.
 func (l *load) run(rate int) {
 	defer l.running.Done()
 	if rate == 0 {
@@ -119,7 +119,7 @@ func (l *load) run(rate int) {
 	}
 }
 
-// stop ends the load and tells what was written.
+// stop stops the load and reports the acknowledged writes.
 func (l *load) stop() {
 	close(l.done)
 	l.running.Wait()
@@ -128,7 +128,7 @@ func (l *load) stop() {
 	}
 }
 
-// write makes an object, or takes one that is there a step further.
+// write creates an object, or updates or deletes an existing one.
 func (l *load) write(n int) {
 	select {
 	case o := <-l.pool:
@@ -204,7 +204,7 @@ func (l *load) list(n int) {
 	})
 }
 
-// put keeps an object for a later step; where there are too many, this one stays as it is.
+// put returns an object to the pool. If the pool is full, the object is not written again.
 func (l *load) put(o *object) {
 	select {
 	case l.pool <- o:
@@ -217,7 +217,7 @@ func (l *load) resource(at int) dynamic.ResourceInterface {
 	return l.clients[place.workspace].Resource(place.kind.gvr).Namespace(place.namespace)
 }
 
-// do sends one request and records it; whether it succeeded.
+// do sends and records one request, and reports whether it succeeded.
 func (l *load) do(verb string, at int, send func(context.Context) error) bool {
 	tries := &tries{}
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), triesKey{}, tries), requestTimeout)
@@ -239,8 +239,7 @@ func (l *load) do(verb string, at int, send func(context.Context) error) bool {
 	return err == nil
 }
 
-// tries counts what one call of client-go became: requests to the transport, and connections that
-// the transport took for them.
+// tries counts the HTTP requests and connections that one client-go call used.
 type tries struct{ requests, connections atomic.Int64 }
 
 type triesKey struct{}

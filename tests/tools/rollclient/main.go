@@ -1,10 +1,9 @@
-// rollclient loads a server through client-go while slots are swapped under it, and tells what a
-// program that uses client-go would notice.
+// rollclient generates load through client-go during a roll and reports any disruptions.
 //
 //	rollclient --kubeconfig <file> --workspaces root:a,root:b --namespaces 5 --informers 125 --rate 50
 //
-// It speaks the protocol of tests/rolls/src/client.rs: records as JSON lines on stdout; it says
-// ready, and waits on stdin for go, stop (writing) and end.
+// It writes the records of tests/rolls/src/records.rs to stdout as JSON lines. After "ready", it
+// waits on stdin for "go", "stop" (stop writing) and "end".
 package main
 
 import (
@@ -32,7 +31,7 @@ func main() {
 	http1 := flag.Bool("http1", false, "speak HTTP/1.1, not HTTP/2")
 	flag.Parse()
 
-	// A relist or a failed watch is told as a record; klog would tell it again.
+	// Relists and failed watches are already reported as records, so silence klog.
 	klog.SetLogger(logr.Discard())
 	config, err := clientcmd.BuildConfigFromFlags("", *kubeconfig)
 	must(err)
@@ -67,7 +66,7 @@ type place struct {
 	kind                 kind
 }
 
-// places are numbered alike in all clients: workspaces first, then namespaces, then kinds.
+// places returns the same order in all clients: by workspace, then namespace, then kind.
 func places(workspaces []string, nNamespaces int) []place {
 	var all []place
 	for _, kind := range kinds {
@@ -84,14 +83,14 @@ func (p place) String() string {
 	return p.workspace + "/" + p.namespace + "/" + p.kind.gvr.Resource
 }
 
-// in is a copy of config for a workspace. Copies share the connections of one transport.
+// in returns a copy of config for a workspace. All copies share one transport.
 func in(config *rest.Config, workspace string) *rest.Config {
 	config = rest.CopyConfig(config)
 	config.Host = strings.TrimRight(clusterless(config.Host), "/") + "/clusters/" + workspace
 	return config
 }
 
-// clusterless is a kubeconfig's URL without the cluster that its context is in.
+// clusterless removes the /clusters/ suffix from a kubeconfig's URL.
 func clusterless(host string) string {
 	before, _, _ := strings.Cut(host, "/clusters/")
 	return before

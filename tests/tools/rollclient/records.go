@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// flushEvery is how long a record may wait, so that a line a request costs no system call.
+// flushEvery is how long records are buffered, to avoid one system call per request.
 const flushEvery = 200 * time.Millisecond
 
-// record is one line. Times are microseconds, points in time since the Unix epoch.
+// record is one line of output. Times are in microseconds, and timestamps use the Unix epoch.
 type record struct {
 	T string `json:"t"`
-	// Of a request or a gap: when it began and how long it took.
+	// The start and duration of a request or gap.
 	At int64 `json:"at,omitempty"`
 	Us int64 `json:"us,omitempty"`
-	// Of a request.
+	// Only set for requests.
 	Verb  string `json:"verb,omitempty"`
 	Error string `json:"error,omitempty"`
-	// Whether a write that failed may have been done.
+	// Whether a failed write may have been applied.
 	Unsure bool `json:"unsure,omitempty"`
-	// Requests that client-go or net/http sent again by themselves.
+	// The number of automatic retries by client-go or net/http.
 	Retries int64 `json:"retries,omitempty"`
-	// Of what is told at the end, of a relist and of a fault.
+	// Only set for final reports, relists and errors.
 	Place    string `json:"place,omitempty"`
 	Informer int    `json:"informer,omitempty"`
 	N        int64  `json:"n,omitempty"`

@@ -10,8 +10,8 @@ import (
 
 const refPrefix = "#/components/schemas/"
 
-// writeDefinitions writes the schemas of the types of apiextensions.k8s.io/v1, which no document
-// publishes, one a line and without prose.
+// writeDefinitions writes the schemas of apiextensions.k8s.io/v1, which no OpenAPI document
+// contains. It writes one per line, without descriptions.
 func writeDefinitions(out string) error {
 	definitions := openapi.GetOpenAPIDefinitions(func(name string) spec.Ref {
 		return spec.MustCreateRef(refPrefix + name)

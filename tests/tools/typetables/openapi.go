@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// writeComponents keeps the schemas of built-in types (names under io.k8s.) and drops what is
-// prose. Equal names hold equal schemas; the last one read wins.
+// writeComponents collects the schemas of built-in types (io.k8s.*) without their descriptions. If
+// a name occurs twice, the last schema wins.
 func writeComponents(out string, documents []string) error {
 	components := map[string]any{}
 	for _, path := range documents {
@@ -35,7 +35,7 @@ func writeComponents(out string, documents []string) error {
 	return writeSchemas(out, components)
 }
 
-// writeSchemas writes schemas by name, one a line.
+// writeSchemas writes one schema per line, sorted by name.
 func writeSchemas(out string, schemas map[string]any) error {
 	var text bytes.Buffer
 	text.WriteString("{\n")
@@ -53,7 +53,7 @@ func writeSchemas(out string, schemas map[string]any) error {
 	return os.WriteFile(out, text.Bytes(), 0o644)
 }
 
-// dropProse removes descriptions; a property that is named so is a schema and stays.
+// dropProse removes descriptions, but keeps properties that are named "description".
 func dropProse(schema any) {
 	switch node := schema.(type) {
 	case map[string]any:

@@ -35,7 +35,8 @@ var packages = map[string]struct{ module, prefix string }{
 		"apiextensions_v1beta1", "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1beta1."},
 }
 
-// roots are the kinds that the server reads or writes; what they refer to follows.
+// roots lists the kinds that the server reads or writes. The types they refer to are added
+// automatically.
 var roots = []any{
 	meta.Status{}, meta.PartialObjectMetadata{}, meta.PartialObjectMetadataList{},
 	meta.DeleteOptions{}, meta.CreateOptions{}, meta.UpdateOptions{}, meta.PatchOptions{},
@@ -59,7 +60,7 @@ var roots = []any{
 	apiextensionsv1beta1.CustomResourceDefinitionList{},
 }
 
-// special are the types that the engine writes by its own rules.
+// special lists the types for which the Rust codec has custom encodings.
 var special = map[string]string{
 	"k8s.io/apimachinery/pkg/apis/meta/v1.Time":       "Time",
 	"k8s.io/apimachinery/pkg/apis/meta/v1.MicroTime":  "MicroTime",

@@ -40,7 +40,7 @@ func writeSamples(out string) error {
 			if err != nil {
 				return fmt.Errorf("%s: %w", typeName(t), err)
 			}
-			// What was nil and what was empty may be one on the wire: what comes back is the sample.
+			// Nil and empty may have the same encoding, so use the decoded object as the sample.
 			again := reflect.New(t)
 			if err := again.Interface().(interface{ Unmarshal([]byte) error }).Unmarshal(wire); err != nil {
 				return fmt.Errorf("%s: %w", typeName(t), err)
@@ -59,7 +59,7 @@ func writeSamples(out string) error {
 	return os.WriteFile(out, text.Bytes(), 0o644)
 }
 
-// schemas are filled on their own: a random CRD seldom reaches its schema.
+// Generate schemas separately, because a random CRD rarely contains one.
 var schemas = []any{v1.JSONSchemaProps{}, v1beta1.JSONSchemaProps{}}
 
 func filler(random *rand.Rand) *randfill.Filler {

@@ -53,7 +53,7 @@ func (g *generator) file(module string, messages map[string]string) string {
 	return out.String()
 }
 
-// message adds the message of a struct type, and of all that it refers to.
+// message adds the messages for a struct type and all the types it refers to.
 func (g *generator) message(t reflect.Type) error {
 	if g.seen[t] {
 		return nil
@@ -101,7 +101,7 @@ func (g *generator) message(t reflect.Type) error {
 	return nil
 }
 
-// field prints one row: how the value stands (constructor), tag, Go position, JSON name, kind.
+// field prints one row with the constructor, tag, Go field index, JSON name and type.
 func (g *generator) field(module string, tag, position int, f reflect.StructField) (string, error) {
 	jsonName, jsonOptions, _ := strings.Cut(f.Tag.Get("json"), ",")
 	options := strings.Split(jsonOptions, ",")
@@ -180,7 +180,7 @@ func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8
 }
 
-// isMessage tells a named slice that is a message of its own, such as ExtraValue.
+// isMessage reports whether a named slice is encoded as a message, like ExtraValue.
 func isMessage(t reflect.Type) bool {
 	_, ok := reflect.PointerTo(t).MethodByName("Marshal")
 	return ok
