@@ -91,9 +91,12 @@ impl Args<'_> {
     }
 
     /// Parses a number, falling back to the default shown in `--help`.
-    pub fn parsed<T: std::str::FromStr>(&self, flag: &str) -> Result<T, Error> {
+    pub fn parsed<T: std::str::FromStr<Err: std::fmt::Display>>(
+        &self,
+        flag: &str,
+    ) -> Result<T, Error> {
         let text = self.or_default(flag);
-        text.parse().map_err(|_| Error::value(flag, text, "is not a number in range"))
+        text.parse().map_err(|e| Error::value(flag, text, format!("is not a valid number: {e}")))
     }
 
     pub fn list(&self, flag: &str) -> Option<Vec<String>> {
@@ -107,16 +110,20 @@ impl Args<'_> {
             None => Ok(default),
             Some("true" | "t" | "T" | "TRUE" | "True" | "1") => Ok(true),
             Some("false" | "f" | "F" | "FALSE" | "False" | "0") => Ok(false),
-            Some(other) => Err(Error::value(flag, other, "is not true or false")),
+            Some(other) => Err(Error::value(flag, other, "must be true or false")),
         }
     }
 
-    pub fn number<T: std::str::FromStr>(&self, flag: &str, default: T) -> Result<T, Error> {
+    pub fn number<T: std::str::FromStr<Err: std::fmt::Display>>(
+        &self,
+        flag: &str,
+        default: T,
+    ) -> Result<T, Error> {
         match self.non_empty(flag) {
             None => Ok(default),
-            Some(text) => {
-                text.parse().map_err(|_| Error::value(flag, text, "is not a number in range"))
-            }
+            Some(text) => text
+                .parse()
+                .map_err(|e| Error::value(flag, text, format!("is not a valid number: {e}"))),
         }
     }
 

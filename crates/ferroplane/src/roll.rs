@@ -68,14 +68,14 @@ pub fn command() -> Command {
 pub fn exec_command() -> Command {
     Command::new(process::COMMAND)
         .hide(true)
-        .arg(Arg::new("folder").required(true).value_parser(value_parser!(PathBuf)))
+        .arg(Arg::new("directory").required(true).value_parser(value_parser!(PathBuf)))
         .arg(Arg::new("role").required(true))
         .arg(Arg::new("argv").required(true).num_args(1..).last(true).allow_hyphen_values(true))
 }
 
 /// Replaces this process with the slot's binary. Only returns if that fails.
 pub fn exec(args: &ArgMatches) -> Result<()> {
-    let dir = args.get_one::<PathBuf>("folder").context("a directory is required")?;
+    let dir = args.get_one::<PathBuf>("directory").context("a directory is required")?;
     let role = args.get_one::<String>("role").context("a role is required")?;
     let argv: Vec<String> = args.get_many("argv").into_iter().flatten().cloned().collect();
     let (program, argv) = argv.split_first().context("a binary is required")?;

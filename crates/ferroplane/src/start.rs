@@ -26,6 +26,7 @@ use fp_store::Store;
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tracing::warn;
 
 use crate::address::{self, Urls};
@@ -80,6 +81,7 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
     result
 }
 
+/// Starts the parts of the server in order, serves until a stop signal, and shuts down.
 async fn serve(
     options: &Options,
     root: Option<&RootDir>,
@@ -96,10 +98,7 @@ async fn serve(
     let auditor = options.audit.as_ref().map(AuditOptions::start).transpose()?;
     progress.step("Keys and certificates");
 
-    let connections_max = std::env::var(MAX_CONNECTIONS).ok().map(|n| n.parse()).transpose();
-    let connections_max = connections_max.context(MAX_CONNECTIONS)?;
-    let bind = BindOptions { connections_max, ..BindOptions::default() };
-    let listener = Listener::bind(SocketAddr::new(options.bind, options.port), bind)?;
+    let listener = listen(options)?;
     let bound = listener.addr();
     let urls = address::urls(options, &host, bound);
     if let Some(accounts) = &accounts {
@@ -115,18 +114,8 @@ async fn serve(
     let store = open_store(options, root).await?;
     progress.step("Store opened");
 
-    let informer = Arc::new(Informer::new());
-    let indexes = Indexes::new(fp_builtin::resources().to_vec(), options.sizes);
-    indexes.observe(&informer);
-    let backend = Arc::new(StoreBackend::new(
-        store.clone(),
-        informer.clone(),
-        Layout::new(&options.prefix, fp_builtin::resources().iter().cloned()),
-    ));
-    let pump = log_if_slow(pin!(backend.load())).await.context("read the store")?;
-    check_store_not_lost(&informer)?;
-    unenforced::check(&informer, &options.accept_unenforced)?;
-    let pump = tokio::spawn(pump.run());
+    let (backend, indexes, pump) = load(options, &store).await?;
+    let informer = backend.informer().clone();
     progress.step(&format!("Store read at revision {}", informer.revision()));
 
     let surface = surface::wire(
@@ -162,14 +151,7 @@ async fn serve(
         reader: ObjectReader(informer.clone()),
         surface,
     });
-    let leadership = match &options.election {
-        // As in kcp, a server without controllers does not take part in the election.
-        _ if !options.run_controllers => Leadership::Never,
-        None => {
-            Leadership::Always((leader_tasks.start_controllers)(leader_tasks.controllers_client()))
-        }
-        Some(election) => Leadership::campaign(election, leader_tasks.clone(), informer.clone()),
-    };
+    let leadership = start_leadership(options, &leader_tasks, &informer);
     progress.step(match &leadership {
         Leadership::Elected { .. } => "Serving; leader election started",
         Leadership::Always(_) | Leadership::Never => "Serving; controllers started",
@@ -179,19 +161,12 @@ async fn serve(
     let mut running =
         RunningServer { serving, server, leadership, pump, store, auditor, usage_log };
     let mut stop = stop_signals()?;
-    let client = leader_tasks.server_client();
-    let bootstrapping = pin!(async {
-        if uses_election {
-            bootstrap::wait_until_complete(&leader_tasks.bootstrap, &leader_tasks.reader).await;
-            return Ok(());
-        }
-        bootstrap::run(&leader_tasks.bootstrap, &leader_tasks.reader, &client).await
-    });
+    let bootstrapping = pin!(ensure_bootstrapped(&leader_tasks, uses_election));
     tokio::select! {
         outcome = log_if_slow(bootstrapping) => {
             if let Err(error) = outcome {
                 running.shut_down(ShutdownOptions::default()).await;
-                return Err(error.into());
+                return Err(error);
             }
         }
         reason = running.wait_for_failure() => return Err(running.abort(reason).await),
@@ -222,6 +197,55 @@ async fn serve(
     }
     running.shut_down(options.shutdown).await;
     Ok(())
+}
+
+fn listen(options: &Options) -> Result<Listener> {
+    let connections_max = std::env::var(MAX_CONNECTIONS).ok().map(|n| n.parse()).transpose();
+    let connections_max = connections_max.context(MAX_CONNECTIONS)?;
+    let bind = BindOptions { connections_max, ..BindOptions::default() };
+    Ok(Listener::bind(SocketAddr::new(options.bind, options.port), bind)?)
+}
+
+/// Loads the store into a new informer and starts the pump, which keeps it up to date.
+async fn load(
+    options: &Options,
+    store: &Arc<dyn Store>,
+) -> Result<(Arc<StoreBackend>, Indexes, JoinHandle<()>)> {
+    let informer = Arc::new(Informer::new());
+    let indexes = Indexes::new(fp_builtin::resources().to_vec(), options.sizes);
+    indexes.observe(&informer);
+    let backend = Arc::new(StoreBackend::new(
+        store.clone(),
+        informer.clone(),
+        Layout::new(&options.prefix, fp_builtin::resources().iter().cloned()),
+    ));
+    let pump = log_if_slow(pin!(backend.load())).await.context("read the store")?;
+    check_store_not_lost(&informer)?;
+    unenforced::check(&informer, &options.accept_unenforced)?;
+    Ok((backend, indexes, tokio::spawn(pump.run())))
+}
+
+/// Starts the controllers, or the election that decides which server runs them.
+fn start_leadership(
+    options: &Options,
+    tasks: &Arc<LeaderTasks>,
+    informer: &Arc<Informer>,
+) -> Leadership {
+    match &options.election {
+        // As in kcp, a server without controllers does not take part in the election.
+        _ if !options.run_controllers => Leadership::Never,
+        None => Leadership::Always((tasks.start_controllers)(tasks.controllers_client())),
+        Some(election) => Leadership::campaign(election, tasks.clone(), informer.clone()),
+    }
+}
+
+/// Creates the initial objects or, with leader election, waits until the leader has done so.
+async fn ensure_bootstrapped(tasks: &LeaderTasks, uses_election: bool) -> Result<()> {
+    if uses_election {
+        bootstrap::wait_until_complete(&tasks.bootstrap, &tasks.reader).await;
+        return Ok(());
+    }
+    Ok(bootstrap::run(&tasks.bootstrap, &tasks.reader, &tasks.server_client()).await?)
 }
 
 /// A slot whose database has been lost must not start empty: clients would think that all their

@@ -119,12 +119,10 @@ impl Store for BuggyStore {
             query.at = self.store.compacted().await?.max(*self.last_write.lock());
         }
         let mut page = match self.store.list(query.clone()).await {
-            Err(Error::Compacted { requested: asked, oldest })
-                if self.bug == Bug::ReadsCompacted =>
-            {
+            Err(Error::Compacted { requested, oldest }) if self.bug == Bug::ReadsCompacted => {
                 let mut page = self.store.list(ListQuery { at: oldest, ..query }).await?;
-                page.rows.retain(|row| row.revision <= asked);
-                Page { revision: asked, ..page }
+                page.rows.retain(|row| row.revision <= requested);
+                Page { revision: requested, ..page }
             }
             result => result?,
         };

@@ -34,30 +34,30 @@ pub struct KillStats {
     /// The time until a write on a new connection succeeded.
     serving: Percentiles,
     /// The time until each watch was closed.
-    told: Percentiles,
+    closed: Percentiles,
     late_serving: usize,
-    late_told: usize,
+    late_closed: usize,
     /// The number of failed write attempts.
     failed_tries: u32,
 }
 
 impl KillStats {
     pub fn is_clean(&self) -> bool {
-        self.late_serving + self.late_told == 0
+        self.late_serving + self.late_closed == 0
     }
 
     pub fn table(&self) -> String {
-        let Self { kills, serving, told, late_serving, late_told, failed_tries } = self;
+        let Self { kills, serving, closed, late_serving, late_closed, failed_tries } = self;
         let times = |s: &Percentiles| {
             format!("p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms", s.p50, s.p99, s.max)
         };
         format!(
             "{kills} kills of the live slot\n\
              a write succeeds again: {}; {late_serving} later than {RECOVERY_TIME_MAX:?}; {failed_tries} tries failed\n\
-             {} watches ended: {}; {late_told} later than {WATCH_CLOSE_TIME_MAX:?}\n",
+             {} watches ended: {}; {late_closed} later than {WATCH_CLOSE_TIME_MAX:?}\n",
             times(serving),
-            told.n,
-            times(told),
+            closed.n,
+            times(closed),
         )
     }
 }
@@ -98,9 +98,9 @@ pub async fn run(
     Ok(KillStats {
         kills: times,
         late_serving: late(&serving, RECOVERY_TIME_MAX),
-        late_told: late(&close_times, WATCH_CLOSE_TIME_MAX),
+        late_closed: late(&close_times, WATCH_CLOSE_TIME_MAX),
         serving: micros(serving),
-        told: micros(close_times),
+        closed: micros(close_times),
         failed_tries,
     })
 }

@@ -81,7 +81,7 @@ struct DeploymentArgs {
     store: Option<String>,
     /// The directory for logs and state; defaults to a temporary directory
     #[arg(long)]
-    folder: Option<PathBuf>,
+    dir: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -116,23 +116,23 @@ async fn run(command: Command) -> Result<bool> {
                     KindArg::Ferroplane => ("ferroplane", ServerKind::Ferroplane),
                     KindArg::Kcp => ("kcp", ServerKind::Kcp),
                 };
-                let folder = site.run_dir(n)?;
+                let dir = site.run_dir(n)?;
                 let kinds = vec![kind; rolls + 1];
-                runs.push(roll::run(label, folder.path(), site.config()?, &kinds, &load).await?);
+                runs.push(roll::run(label, dir.path(), site.config()?, &kinds, &load).await?);
             }
             print_results(&runs)
         }
         Command::Migrate { load, site } => {
             let kinds = [ServerKind::Kcp, ServerKind::Ferroplane, ServerKind::Kcp];
-            let folder = site.run_dir(0)?;
+            let dir = site.run_dir(0)?;
             let config = site.config()?;
             let label = "kcp, ferroplane, kcp";
-            print_results(&[roll::run(label, folder.path(), config, &kinds, &load).await?])
+            print_results(&[roll::run(label, dir.path(), config, &kinds, &load).await?])
         }
         Command::Kill { times, watches, site } => {
-            let folder = site.run_dir(0)?;
+            let dir = site.run_dir(0)?;
             let config = DeploymentConfig { standby: true, ..site.config()? };
-            let kills = kill::run(folder.path(), config, times, watches).await?;
+            let kills = kill::run(dir.path(), config, times, watches).await?;
             print!("{}", kills.table());
             println!("{}", serde_json::to_string(&kills)?);
             Ok(kills.is_clean())
@@ -185,11 +185,11 @@ impl DeploymentArgs {
     }
 
     fn run_dir(&self, run: usize) -> Result<RunDir> {
-        let Some(folder) = &self.folder else {
+        let Some(dir) = &self.dir else {
             return Ok(RunDir::Temporary(tempfile::tempdir()?));
         };
-        let folder = folder.join(run.to_string());
-        std::fs::create_dir_all(&folder)?;
-        Ok(RunDir::Persistent(folder))
+        let dir = dir.join(run.to_string());
+        std::fs::create_dir_all(&dir)?;
+        Ok(RunDir::Persistent(dir))
     }
 }

@@ -76,10 +76,10 @@ impl Prober {
     /// Starts creating workspaces. Also starts watching the new server, because the old one is
     /// about to exit.
     pub async fn begin(self, direct: &ClientFactory) -> Result<RunningProber> {
-        let Self { parent, ready_tx: see, mut watching, begin, stop, task } = self;
+        let Self { parent, ready_tx, mut watching, begin, stop, task } = self;
         // If the task has already failed, `finish` returns its error.
         let _ = begin.send(());
-        spawn_watch(direct, &parent, &see, &mut watching).await?;
+        spawn_watch(direct, &parent, &ready_tx, &mut watching).await?;
         Ok(RunningProber { _watching: watching, stop, task })
     }
 }

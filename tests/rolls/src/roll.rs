@@ -117,7 +117,7 @@ async fn swap(
     kind: ServerKind,
     probe_config: ProbeConfig<'_>,
 ) -> Result<Swap> {
-    let ProbeConfig { factory: connect, parent, interval: pace, name } = probe_config;
+    let ProbeConfig { factory, parent, interval, name } = probe_config;
     let (old, old_address) = deployment.live().await?;
     // The roll borrows the deployment mutably, so query the front through a separate handle.
     let front = deployment.control.clone();
@@ -125,15 +125,15 @@ async fn swap(
     let (step_tx, mut step) = watch::channel(String::new());
     let rolled = deployment.roll(kind, &step_tx);
     let probed = async {
-        let direct = connect.for_address(old_address)?;
-        let prober = Prober::prepare(connect, &direct, parent, pace, name).await?;
+        let direct = factory.for_address(old_address)?;
+        let prober = Prober::prepare(factory, &direct, parent, interval, name).await?;
         // Don't probe before the flip. That could delay the roll's own probe workspace, which has a
         // ten-second timeout.
         if step.wait_for(|step| step == "flip").await.is_err() {
             bail!("the roll exited before the flip");
         }
         let new_address = wait_for_flip(&front, &old).await?;
-        let prober = prober.begin(&connect.for_address(new_address)?).await?;
+        let prober = prober.begin(&factory.for_address(new_address)?).await?;
         wait_until_drained(&front, &old).await?;
         let ended = now();
         tokio::time::sleep(PROBE_AFTER).await;

@@ -37,7 +37,7 @@ fn parse_timeout(query: &Query) -> Result<Option<Duration>, Status> {
 
 /// Returns the error for a request that has exceeded its deadline.
 pub fn timed_out() -> Status {
-    Status::timeout("Timeout: request did not complete within the allotted timeout", 0)
+    Status::timeout("request did not complete within the allotted timeout", 0)
 }
 
 #[cfg(test)]

@@ -26,12 +26,8 @@ pub(crate) fn codec_error(error: fp_keyspace::Error) -> Error {
 
 pub(crate) fn store_error(error: fp_store::Error) -> Error {
     match error {
-        fp_store::Error::Compacted { requested: asked, oldest } => {
-            Error::Compacted { requested: asked, oldest }
-        }
-        fp_store::Error::Future { requested: asked, newest } => {
-            Error::TooNew { requested: asked, newest }
-        }
+        fp_store::Error::Compacted { requested, oldest } => Error::Compacted { requested, oldest },
+        fp_store::Error::Future { requested, newest } => Error::TooNew { requested, newest },
         fp_store::Error::TooLarge { bytes, .. } => Error::TooLarge { bytes },
         fp_store::Error::Unknown(_) => Error::Unknown(error),
         _ => Error::Store(error),

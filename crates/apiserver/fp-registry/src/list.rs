@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use fp_base::{ClusterScope, Revision};
 use fp_informer::{Entry, Query, Table};
-use fp_store::{Row, Store};
+use fp_store::Row;
 
 use crate::convert::store_error;
 use crate::metrics::observe;

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use fp_store::{Error, Op, Store, Txn};
+use fp_store::{Error, Op, Txn};
 use tokio::time::{sleep, timeout};
 
 use crate::health::{describe_error, record_outcome};

@@ -179,9 +179,8 @@ impl Pump {
 
     fn decode_all(&self, rows: &[IndexedRow]) -> DecodedRows {
         let mut tables = TableCache::default();
-        let decode = |IndexedRow { index: place, row }: &IndexedRow| {
-            Some((*place, self.decode(&mut tables, row)?))
-        };
+        let decode =
+            |IndexedRow { index, row }: &IndexedRow| Some((*index, self.decode(&mut tables, row)?));
         rows.iter().filter_map(decode).collect()
     }
 

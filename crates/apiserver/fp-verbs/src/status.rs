@@ -34,7 +34,7 @@ pub fn from_registry(error: &Error, about: StatusSubject<'_>) -> Status {
         Error::Compacted { .. } => {
             Status::expired("The resourceVersion for the provided list is too old.")
         }
-        Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
+        Error::TooNew { requested, newest } => too_new(requested.0, newest.0),
         Error::TooLarge { .. } => {
             let max = fp_store::VALUE_BYTES_MAX;
             Status::too_large(format_args!("the stored object must not exceed {max} bytes"))
@@ -56,7 +56,7 @@ fn from_store(error: &fp_store::Error) -> Status {
         fp_store::Error::Compacted { .. } => {
             Status::expired("The resourceVersion for the provided list is too old.")
         }
-        fp_store::Error::Future { requested: asked, newest } => too_new(asked.0, newest.0),
+        fp_store::Error::Future { requested, newest } => too_new(requested.0, newest.0),
         fp_store::Error::TooLarge { max, .. } => {
             Status::too_large(format_args!("the stored object must not exceed {max} bytes"))
         }

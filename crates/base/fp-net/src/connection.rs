@@ -71,9 +71,9 @@ where
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let ShutdownHandle { signal: left, goaway_pending: untold } = shutdown;
+    let ShutdownHandle { signal, goaway_pending } = shutdown;
     let (goaway_queued_tx, goaway_queued_rx) = watch::channel(false);
-    let goaway = Arc::new(GoawayScheduler::new(left.clone(), goaway_queued_rx));
+    let goaway = Arc::new(GoawayScheduler::new(signal.clone(), goaway_queued_rx));
     let unsent = Arc::<UnsentTracker>::default();
     let streams = Arc::new(Mutex::new(Streams::new()));
     let service = service_fn(|mut request: Request<Incoming>| {
@@ -105,12 +105,8 @@ where
         }
         if streams.lock().needs_cutoff() {
             goaway_queued_tx.send_replace(true);
-            return cut_off(
-                serving.as_mut(),
-                &streams,
-                ShutdownHandle { signal: left, goaway_pending: untold },
-            )
-            .await;
+            return cut_off(serving.as_mut(), &streams, ShutdownHandle { signal, goaway_pending })
+                .await;
         }
         let pauses = if streams.lock().is_node() {
             limits::LONG_GOAWAY_PAUSES
@@ -125,7 +121,7 @@ where
         // acknowledged, it sends a second GOAWAY with the real last stream id.
         serving.as_mut().graceful_shutdown();
         goaway_queued_tx.send_replace(true);
-        drop(untold);
+        drop(goaway_pending);
         // A client that has not sent a request yet may be about to, but we cannot wait forever.
         match timeout(limits::FIRST_REQUEST_GRACE, serving.as_mut()).await {
             Err(_) if goaway.has_seen_request() => Some(serving.as_mut().await),

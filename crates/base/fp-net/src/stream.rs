@@ -47,10 +47,10 @@ impl Protocol {
     fn on_read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Unknown => Ok(0),
-            Self::Http1 { validator: gate, phase, head_bytes } => {
-                gate.inspect(bytes);
-                phase.on_read(gate.mid_head());
-                *head_bytes = if gate.mid_head() { *head_bytes + bytes.len() } else { 0 };
+            Self::Http1 { validator, phase, head_bytes } => {
+                validator.inspect(bytes);
+                phase.on_read(validator.mid_head());
+                *head_bytes = if validator.mid_head() { *head_bytes + bytes.len() } else { 0 };
                 Ok(*head_bytes)
             }
             Self::Http2(frames) => {

@@ -65,11 +65,11 @@ struct Connection<'a> {
 
 impl Connection<'_> {
     async fn copy(&mut self) -> CopyOutcome {
-        let Self { client, server, pipes, up, down, server_sent_last: server_spoke_last } = self;
+        let Self { client, server, pipes, up, down, server_sent_last } = self;
         let mut linger = None;
         poll_fn(|cx| {
-            let upstream = up.poll(cx, client, server, pipes, || *server_spoke_last = false);
-            let downstream = down.poll(cx, server, client, pipes, || *server_spoke_last = true);
+            let upstream = up.poll(cx, client, server, pipes, || *server_sent_last = false);
+            let downstream = down.poll(cx, server, client, pipes, || *server_sent_last = true);
             match (upstream, downstream) {
                 (Poll::Ready(CopyOutcome::Failed), _) | (_, Poll::Ready(CopyOutcome::Failed)) => {
                     Poll::Ready(CopyOutcome::Failed)

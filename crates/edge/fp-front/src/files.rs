@@ -5,6 +5,46 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use serde_json::Value;
+
+/// An error in a file's content.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    #[error("larger than {max} bytes")]
+    TooLarge { max: u64 },
+    #[error("truncated or corrupt ({reason})")]
+    Corrupt { reason: String },
+    #[error("not in the {format} format")]
+    WrongFormat { format: &'static str },
+    #[error("version {version} is too new; this binary supports up to version {newest}")]
+    NewerVersion { version: u64, newest: u64 },
+    #[error("{reason}")]
+    InvalidContent { reason: String },
+}
+
+impl From<serde_json::Error> for ParseError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::Corrupt { reason: error.to_string() }
+    }
+}
+
+/// Parses a JSON document with `format` and `version` fields. An unknown format, a newer version
+/// and corruption are separate errors, because each needs a different fix.
+pub fn parse_versioned(
+    text: &[u8],
+    format: &'static str,
+    newest: u64,
+) -> Result<Value, ParseError> {
+    let value: Value = serde_json::from_slice(text)?;
+    if value["format"].as_str() != Some(format) {
+        return Err(ParseError::WrongFormat { format });
+    }
+    match value["version"].as_u64() {
+        Some(version) if version > newest => Err(ParseError::NewerVersion { version, newest }),
+        _ => Ok(value),
+    }
+}
+
 /// Reads a file, or returns `None` if it does not exist. Reads at most `max + 1` bytes, so the
 /// caller can detect an oversized file.
 pub fn read(path: &Path, max: u64) -> io::Result<Option<Vec<u8>>> {

@@ -231,7 +231,7 @@ fn log_startup(address: SocketAddr, limits: &Limits, wanted: u32, table: &SlotTa
     }
 }
 
-/// The slot table of a folder whose front does not run.
+/// Reads the slot table of a state directory while its front is stopped.
 pub fn read_slots(dir: &Path) -> Result<Option<SlotTable>, Error> {
     Ok(slot_file::read(dir)?)
 }

@@ -320,11 +320,11 @@ impl SlotOwner {
             // The file may already have been removed.
             let _ = std::fs::remove_file(state_dir::socket_path(&self.state.dir));
         }
-        let FrontState { sockets, relay, trackers: gauges, drain, .. } = self.state;
+        let FrontState { sockets, relay, trackers, drain, .. } = self.state;
         drop(sockets);
         if timeout(drain, relay.drained()).await.is_err() {
             tracing::info!(open = relay.n_open(), "resetting the remaining connections");
-            gauges.values().for_each(|tracker| tracker.reset());
+            trackers.values().for_each(|tracker| tracker.reset());
             let _ = timeout(limits::RESET_TIMEOUT, relay.drained()).await;
         }
         reason

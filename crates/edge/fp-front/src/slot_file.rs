@@ -9,11 +9,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use crate::files;
-use crate::limits;
+pub use crate::files::ParseError;
 use crate::slots::{ServerKind, Slot, SlotName, SlotTable, validate_slot};
+use crate::{files, limits};
 
 /// The file's name in the state directory.
 pub const NAME: &str = "kcp-slots.json";
@@ -31,21 +30,6 @@ pub enum Error {
     Write { path: PathBuf, source: io::Error },
     #[error("{path} is not a valid slot file: {reason}", path = path.display())]
     Invalid { path: PathBuf, reason: ParseError },
-}
-
-/// An error in the file's content.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ParseError {
-    #[error("larger than {max} bytes")]
-    TooLarge { max: u64 },
-    #[error("truncated or corrupt ({reason})")]
-    Corrupt { reason: String },
-    #[error("not in the {FORMAT} format")]
-    WrongFormat,
-    #[error("version {version} is too new; this binary supports up to version {VERSION}")]
-    NewerVersion { version: u64 },
-    #[error("{reason}")]
-    InvalidContent { reason: String },
 }
 
 /// The stored format. External kcp supervisors read the fields `active`, `ports` and
@@ -118,21 +102,13 @@ pub fn render(table: &SlotTable) -> Vec<u8> {
     text
 }
 
-/// Parses a slot file. An unknown format, a newer version and corruption are separate errors,
-/// because each needs a different fix.
+/// Parses and validates a slot file.
 pub fn parse(text: &[u8]) -> Result<SlotTable, ParseError> {
     if text.len() as u64 > limits::SLOT_FILE_BYTES_MAX {
         return Err(ParseError::TooLarge { max: limits::SLOT_FILE_BYTES_MAX });
     }
-    let corrupt = |e: serde_json::Error| ParseError::Corrupt { reason: e.to_string() };
-    let value: Value = serde_json::from_slice(text).map_err(corrupt)?;
-    if value["format"].as_str() != Some(FORMAT) {
-        return Err(ParseError::WrongFormat);
-    }
-    if let Some(version) = value["version"].as_u64().filter(|version| *version > VERSION) {
-        return Err(ParseError::NewerVersion { version });
-    }
-    let document: Document = serde_json::from_value(value).map_err(corrupt)?;
+    let document: Document =
+        serde_json::from_value(files::parse_versioned(text, FORMAT, VERSION)?)?;
     if document.version != VERSION {
         return Err(ParseError::InvalidContent {
             reason: format!("unknown version {}", document.version),

@@ -145,12 +145,13 @@ pub fn begin(
     let new = NewSlot { slot, program: config.program.clone() };
     let outage = request.outage && old.is_some();
     let mut journal = Journal::new(request.id.clone(), config, old, new, outage);
-    journal.cool = standby.filter(|_| promoted.is_none());
-    journal.warm = journal.config.standby.then(|| free_slot(layout, &taken)).transpose()?;
+    journal.old_standby = standby.filter(|_| promoted.is_none());
+    journal.new_standby = journal.config.standby.then(|| free_slot(layout, &taken)).transpose()?;
     if promoted.is_some() {
         // Skip the preparation: the standby already runs the same binary, and clients are waiting.
         let done = &mut journal.done;
-        (done.backed_up, done.material, done.begun, done.started) = (true, true, true, true);
+        (done.backed_up, done.keys_ready, done.start_attempted, done.started) =
+            (true, true, true, true);
     }
     Ok(journal)
 }
@@ -221,7 +222,7 @@ fn resolve_config(
     if password_file.is_some() && !store.starts_with("postgres") {
         return Err(InvalidConfig::PasswordFile.into());
     }
-    let config = Config { store, password_file, public_url, program, standby, warm: None };
+    let config = Config { store, password_file, public_url, program, standby, standby_slot: None };
     config.store_and_password()?;
     Ok(config)
 }

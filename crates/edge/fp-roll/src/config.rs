@@ -33,7 +33,8 @@ pub struct Config {
     pub standby: bool,
     /// The slot that was started as the standby.
     #[serde(default)]
-    pub warm: Option<SlotName>,
+    #[serde(rename = "warm")]
+    pub standby_slot: Option<SlotName>,
 }
 
 /// The binary and flags to run in a slot.
@@ -77,7 +78,11 @@ pub enum InvalidConfig {
 impl Config {
     /// Returns the standby slot. A failover or a manual flip swaps it with the live slot.
     pub fn standby_slot(&self, front: &FrontStatus) -> Option<SlotName> {
-        if self.warm == front.live { front.standby.clone() } else { self.warm.clone() }
+        if self.standby_slot == front.live {
+            front.standby.clone()
+        } else {
+            self.standby_slot.clone()
+        }
     }
 
     /// Returns the store URL without its password, which is safe for a command line, and the

@@ -167,20 +167,21 @@ impl<'a> Execution<'a> {
     fn handle_dead_old(&mut self, mut old: OldSlot) -> Result<(), Error> {
         let (front, journal) = (self.cx.status()?, &mut self.journal);
         let should_serve = !journal.outage
-            && journal.done.end.is_none()
+            && journal.done.old_shutdown.is_none()
             && front.live.as_ref() != Some(&journal.new.slot);
-        if let Some(standby) = journal.cool.clone().filter(|_| should_serve)
+        if let Some(standby) = journal.old_standby.clone().filter(|_| should_serve)
             && self.slots.is_registered(&standby, &front)?
         {
             self.cx
                 .events
                 .warning(&format!("slot {} has died; switching to its standby", old.slot));
             self.cx.runtime.block_on(self.cx.front.flip(&standby))?;
-            (old.slot, old.ran, journal.cool) = (standby, true, None);
+            (old.slot, old.ran, journal.old_standby) = (standby, true, None);
         } else if journal.failure.is_some() {
             // Restart it as if this roll had shut it down.
             let done = &mut journal.done;
-            (done.end, done.again, done.returned) = (Some(ShutdownState::Told), None, false);
+            (done.old_shutdown, done.restarted_address, done.old_is_live) =
+                (Some(ShutdownState::Signalled), None, false);
         } else if should_serve && std::mem::take(&mut old.ran) {
             self.cx.events.warning(&format!(
                 "slot {} has died; switching to the new slot as soon as it is ready",
@@ -237,7 +238,7 @@ impl<'a> Execution<'a> {
             RollStep::Flip => format!("send new connections to slot {slot}"),
             RollStep::Drain => format!("shut down slot {old}"),
             RollStep::StopStandby => {
-                let standby = self.journal.cool.as_ref().unwrap_or(slot);
+                let standby = self.journal.old_standby.as_ref().unwrap_or(slot);
                 format!("stop the old standby, slot {standby}")
             }
             RollStep::WaitForLeader => {
@@ -245,7 +246,7 @@ impl<'a> Execution<'a> {
             }
             RollStep::Confirm => "create and delete a workspace through the front".into(),
             RollStep::StartStandby => {
-                let standby = self.journal.warm.as_ref().unwrap_or(slot);
+                let standby = self.journal.new_standby.as_ref().unwrap_or(slot);
                 format!("start slot {standby} as the standby")
             }
             RollStep::Retire => format!("wait for slot {old} to exit"),

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+pub use fp_front::files::ParseError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -20,19 +21,6 @@ pub enum Error {
     Write { path: PathBuf, source: io::Error },
     #[error("{path}: {reason}", path = path.display())]
     Invalid { path: PathBuf, reason: ParseError },
-}
-
-/// An error in a file's content.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ParseError {
-    #[error("larger than {max} bytes")]
-    TooLarge { max: u64 },
-    #[error("truncated or corrupt ({reason})")]
-    Corrupt { reason: String },
-    #[error("not in the {format} format")]
-    WrongFormat { format: &'static str },
-    #[error("version {version} is too new; this binary supports up to version {newest}")]
-    NewerVersion { version: u64, newest: u64 },
 }
 
 /// Reads a file, or returns `None` if it does not exist.
@@ -83,30 +71,21 @@ pub fn read_document<T: DeserializeOwned>(
     }
 }
 
-/// Parses a versioned JSON document. An unknown format, a newer version and corruption are separate
-/// errors, because each needs a different fix.
+/// Parses a versioned JSON document into the type of its remaining fields.
 pub fn parse_document<T: DeserializeOwned>(
     text: &[u8],
     format: &'static str,
     newest: u64,
 ) -> Result<T, ParseError> {
-    let corrupt = |e: serde_json::Error| ParseError::Corrupt { reason: e.to_string() };
-    let mut value: Value = serde_json::from_slice(text).map_err(corrupt)?;
-    if value["format"].as_str() != Some(format) {
-        return Err(ParseError::WrongFormat { format });
-    }
-    match value["version"].as_u64() {
-        Some(version) if version > newest => {
-            return Err(ParseError::NewerVersion { version, newest });
-        }
-        Some(version) if version == newest => {}
-        _ => return Err(ParseError::Corrupt { reason: "missing or unknown version".into() }),
+    let mut value = fp_front::files::parse_versioned(text, format, newest)?;
+    if value["version"] != newest {
+        return Err(ParseError::Corrupt { reason: "missing or unknown version".into() });
     }
     if let Some(fields) = value.as_object_mut() {
         fields.remove("format");
         fields.remove("version");
     }
-    serde_json::from_value(value).map_err(corrupt)
+    Ok(serde_json::from_value(value)?)
 }
 
 /// Replaces a document.

@@ -26,9 +26,11 @@ pub struct Journal {
     /// Whether the old slot is stopped before the new one starts.
     pub outage: bool,
     /// The previous standby. It is stopped so that it cannot become the leader.
-    pub cool: Option<SlotName>,
+    #[serde(rename = "cool")]
+    pub old_standby: Option<SlotName>,
     /// The slot for the new standby.
-    pub warm: Option<SlotName>,
+    #[serde(rename = "warm")]
+    pub new_standby: Option<SlotName>,
     pub done: Progress,
     /// The reason for rolling back, if the roll has failed.
     pub failure: Option<String>,
@@ -57,50 +59,61 @@ pub struct Progress {
     pub backed_up: bool,
     /// The backup file, if there was anything to back up.
     pub backup: Option<PathBuf>,
-    pub material: bool,
+    #[serde(rename = "material")]
+    pub keys_ready: bool,
     /// The Lease holder before the new slot started.
     pub holder: Option<String>,
     /// Set just before the new slot is started. From then on, it may have written to the store.
-    pub begun: bool,
+    #[serde(rename = "begun")]
+    pub start_attempted: bool,
     pub started: bool,
     /// The new slot's address, set once it is ready.
     pub address: Option<SocketAddr>,
     pub probed: bool,
     /// The name of a probe workspace that may still exist.
     pub probe: Option<String>,
-    pub end: Option<ShutdownState>,
-    pub lease: bool,
+    #[serde(rename = "end")]
+    pub old_shutdown: Option<ShutdownState>,
+    #[serde(rename = "lease")]
+    pub lease_moved: bool,
     /// The Lease holder after the handover.
     pub successor: Option<String>,
     pub confirmed: bool,
     /// The roll can no longer be rolled back.
     #[serde(default)]
     pub committed: bool,
-    pub cooled: bool,
+    #[serde(rename = "cooled")]
+    pub old_standby_stopped: bool,
     /// Whether the new standby started, once that has been tried. The roll succeeds either way.
-    pub warmed: Option<bool>,
+    #[serde(rename = "warmed")]
+    pub new_standby_started: Option<bool>,
     /// The roll does not wait for the old process to exit.
-    pub left: bool,
+    #[serde(rename = "left")]
+    pub old_left_running: bool,
     /// Rollback: the old slot has exited.
-    pub ended: bool,
+    #[serde(rename = "ended")]
+    pub old_exited: bool,
     /// Rollback: the backup has been restored.
     pub restored: bool,
     /// Rollback: the old slot has been restarted.
     pub restarted: bool,
     /// Rollback: the restarted slot's address, set once it is ready.
-    pub again: Option<SocketAddr>,
+    #[serde(rename = "again")]
+    pub restarted_address: Option<SocketAddr>,
     /// Rollback: the old slot is live again.
-    pub returned: bool,
+    #[serde(rename = "returned")]
+    pub old_is_live: bool,
 }
 
 /// The progress of the old slot's shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
 pub enum ShutdownState {
     /// The roll was about to send SIGTERM, and may or may not have sent it.
-    Meant,
+    #[serde(rename = "meant")]
+    Pending,
     /// SIGTERM has been sent, or the slot has died and the rollback must restart it.
-    Told,
+    #[serde(rename = "told")]
+    Signalled,
 }
 
 impl Journal {
@@ -112,7 +125,17 @@ impl Journal {
         outage: bool,
     ) -> Self {
         let done = Progress::default();
-        Self { id, config, old, new, outage, cool: None, warm: None, done, failure: None }
+        Self {
+            id,
+            config,
+            old,
+            new,
+            outage,
+            old_standby: None,
+            new_standby: None,
+            done,
+            failure: None,
+        }
     }
 
     /// Returns the old slot if it exists and has not died.

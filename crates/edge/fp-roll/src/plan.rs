@@ -98,16 +98,16 @@ fn plan_forward(state: &State) -> RollStep {
     if !is_live {
         return RollStep::Flip;
     }
-    if state.journal.cool.is_some() && !done.cooled {
+    if state.journal.old_standby.is_some() && !done.old_standby_stopped {
         return RollStep::StopStandby;
     }
     if state.journal.running_old().is_none() {
         return plan_standby(state).unwrap_or(RollStep::Finish);
     }
-    if done.end != Some(ShutdownState::Told) {
+    if done.old_shutdown != Some(ShutdownState::Signalled) {
         return RollStep::Drain;
     }
-    if !done.lease {
+    if !done.lease_moved {
         return RollStep::WaitForLeader;
     }
     if !done.confirmed {
@@ -116,12 +116,13 @@ fn plan_forward(state: &State) -> RollStep {
     if let Some(step) = plan_standby(state) {
         return step;
     }
-    if state.old_running && !done.left { RollStep::Retire } else { RollStep::Finish }
+    if state.old_running && !done.old_left_running { RollStep::Retire } else { RollStep::Finish }
 }
 
 /// Returns the step that starts the standby, if it is still pending.
 fn plan_standby(state: &State) -> Option<RollStep> {
-    let due = state.journal.warm.is_some() && state.journal.done.warmed.is_none();
+    let due =
+        state.journal.new_standby.is_some() && state.journal.done.new_standby_started.is_none();
     due.then_some(RollStep::StartStandby)
 }
 
@@ -131,7 +132,7 @@ fn plan_startup(state: &State) -> Option<RollStep> {
     if !done.backed_up {
         return Some(RollStep::Backup);
     }
-    if !done.material {
+    if !done.keys_ready {
         return Some(RollStep::CopyKeyMaterial);
     }
     if !done.started {
@@ -147,10 +148,10 @@ fn plan_with_outage(state: &State) -> RollStep {
     let done = &state.journal.done;
     let old = state.journal.running_old().is_some();
     // Stop the standby first, or the front would fail over to it.
-    if state.journal.cool.is_some() && !done.cooled {
+    if state.journal.old_standby.is_some() && !done.old_standby_stopped {
         return RollStep::StopStandby;
     }
-    if old && done.end != Some(ShutdownState::Told) {
+    if old && done.old_shutdown != Some(ShutdownState::Signalled) {
         return RollStep::Drain;
     }
     if old && state.old_running {
@@ -159,7 +160,7 @@ fn plan_with_outage(state: &State) -> RollStep {
     if let Some(step) = plan_startup(state) {
         return step;
     }
-    if old && !done.lease {
+    if old && !done.lease_moved {
         return RollStep::WaitForLeader;
     }
     if done.probed { RollStep::Flip } else { RollStep::Probe }
@@ -171,16 +172,16 @@ fn plan_rollback(state: &State) -> RollStep {
     if state.journal.old.is_none() {
         return stop_new();
     }
-    let signalled = done.end.is_some();
-    if signalled && done.again.is_none() {
+    let signalled = done.old_shutdown.is_some();
+    if signalled && done.restarted_address.is_none() {
         // Neither slot may be running while the store is replaced.
         if state.journal.outage && state.new_running {
             return RollStep::StopNew;
         }
-        if !done.ended {
+        if !done.old_exited {
             return RollStep::StopOld;
         }
-        if state.journal.outage && done.begun && !done.restored {
+        if state.journal.outage && done.start_attempted && !done.restored {
             return RollStep::Restore;
         }
         if !done.restarted || !state.old_running {
@@ -189,7 +190,7 @@ fn plan_rollback(state: &State) -> RollStep {
         return RollStep::ReadyOld;
     }
     let old = state.journal.old.as_ref().map(|old| &old.slot);
-    if state.live.as_ref() != old || (signalled && !done.returned) {
+    if state.live.as_ref() != old || (signalled && !done.old_is_live) {
         return RollStep::FlipBack;
     }
     match (state.new_running, &done.probe) {
@@ -230,24 +231,26 @@ fn simulate_success(state: &mut State, step: &RollStep) {
     let done = &mut state.journal.done;
     match step {
         RollStep::Backup => done.backed_up = true,
-        RollStep::CopyKeyMaterial => done.material = true,
-        RollStep::Start => (done.begun, done.started, state.new_running) = (true, true, true),
+        RollStep::CopyKeyMaterial => done.keys_ready = true,
+        RollStep::Start => {
+            (done.start_attempted, done.started, state.new_running) = (true, true, true)
+        }
         RollStep::Ready => done.address = placeholder,
         RollStep::Probe => done.probed = true,
         RollStep::Flip => state.live = Some(state.journal.new.slot.clone()),
-        RollStep::Drain => done.end = Some(ShutdownState::Told),
-        RollStep::StopStandby => done.cooled = true,
-        RollStep::WaitForLeader => done.lease = true,
+        RollStep::Drain => done.old_shutdown = Some(ShutdownState::Signalled),
+        RollStep::StopStandby => done.old_standby_stopped = true,
+        RollStep::WaitForLeader => done.lease_moved = true,
         RollStep::Confirm => done.confirmed = true,
-        RollStep::StartStandby => done.warmed = Some(true),
+        RollStep::StartStandby => done.new_standby_started = Some(true),
         RollStep::Restart => state.new_running = true,
         RollStep::Retire => state.old_running = false,
-        RollStep::StopOld => (done.ended, state.old_running) = (true, false),
+        RollStep::StopOld => (done.old_exited, state.old_running) = (true, false),
         RollStep::Restore => (done.restored, done.probe) = (true, None),
         RollStep::StartOld => (done.restarted, state.old_running) = (true, true),
-        RollStep::ReadyOld => done.again = placeholder,
+        RollStep::ReadyOld => done.restarted_address = placeholder,
         RollStep::FlipBack => {
-            done.returned = true;
+            done.old_is_live = true;
             state.live = state.journal.old.as_ref().map(|old| old.slot.clone());
         }
         RollStep::StopNew => state.new_running = false,

@@ -145,7 +145,7 @@ const SUPPORTED: &[Group] = &[
             "Elect a leader among the servers that share a store. Only the leader runs \
              bootstrap and the controllers"),
     ]},
-    Group { title: "Limits and fairness (not kcp flags)", is_common: true, flags: &[
+    Group { title: "Limits and fairness", is_common: true, flags: &[
         ("outbound-allowed-networks", List, "",
             "Internal networks in which the server may call users' webhooks, such as \
              10.0.0.0/8,fd00::/8. Loopback is also allowed if both --bind-address and the \

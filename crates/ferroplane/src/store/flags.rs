@@ -188,7 +188,7 @@ impl Args<'_> {
         match self.text(name).to_ascii_lowercase().as_str() {
             "true" | "t" | "1" => Ok(true),
             "false" | "f" | "0" | "" => Ok(false),
-            other => Err(Error::value(name, other, "is not true or false")),
+            other => Err(Error::value(name, other, "must be true or false")),
         }
     }
 

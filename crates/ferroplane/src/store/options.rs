@@ -100,7 +100,7 @@ impl Options {
         let cache = flags.text("cache-mib");
         let cache_mib: u32 = cache
             .parse()
-            .map_err(|_| Error::value("cache-mib", cache, "is not a number in range"))?;
+            .map_err(|e| Error::value("cache-mib", cache, format!("is not a valid number: {e}")))?;
         let options = Self {
             listen,
             backend,
@@ -110,8 +110,8 @@ impl Options {
             progress_interval,
             version: version(flags.text("emulated-etcd-version"))?,
             compact_interval: (!interval.is_zero()).then_some(interval),
-            compact_min_retain: retain.parse().map_err(|_| {
-                Error::value("compact-min-retain", retain, "is not a number in range")
+            compact_min_retain: retain.parse().map_err(|e| {
+                Error::value("compact-min-retain", retain, format!("is not a valid number: {e}"))
             })?,
             cache_bytes: cache_mib as usize * (1 << 20),
             json_logs: match flags.text("log-format").as_str() {

@@ -101,20 +101,20 @@ pub async fn run(context: &ControllerContext, plan: Plan) -> Result<Next, Status
 
 async fn execute(context: &ControllerContext, action: Action) -> Result<(), Status> {
     match action {
-        Action::Create { target: at, object } => match context.create(&at, object).await {
+        Action::Create { target, object } => match context.create(&target, object).await {
             Err(error) if error.code == 409 => Ok(()),
             outcome => outcome.map(drop),
         },
-        Action::Update { target: at, object, part: UpdatePart::Main } => {
-            context.update(&at, object).await.map(drop)
+        Action::Update { target, object, part: UpdatePart::Main } => {
+            context.update(&target, object).await.map(drop)
         }
-        Action::Update { target: at, object, part: UpdatePart::Status } => {
-            context.update_status(&at, object).await.map(drop)
+        Action::Update { target, object, part: UpdatePart::Status } => {
+            context.update_status(&target, object).await.map(drop)
         }
-        Action::Update { target: at, object, part: UpdatePart::Both } => {
-            context.update_whole(&at, object).await.map(drop)
+        Action::Update { target, object, part: UpdatePart::Both } => {
+            context.update_whole(&target, object).await.map(drop)
         }
-        Action::Delete { target: at, name, uid } => match context.delete(&at, &name, &uid).await {
+        Action::Delete { target, name, uid } => match context.delete(&target, &name, &uid).await {
             Err(error) if error.code == 404 => Ok(()),
             outcome => outcome.map(drop),
         },

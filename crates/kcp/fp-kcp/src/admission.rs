@@ -25,7 +25,6 @@ use std::sync::Arc;
 
 use fp_admission::Plugin;
 use fp_admission::namespace::NamespaceLifecycle;
-use fp_object::meta::Meta;
 
 pub use self::context::{PluginContext, TypeLookup};
 use crate::names::{self, group};

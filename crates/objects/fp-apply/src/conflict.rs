@@ -69,11 +69,11 @@ struct DisplayManager<'a>(&'a Manager);
 
 impl fmt::Display for DisplayManager<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Manager { name, is_apply: applies, api_version, subresource } = self.0;
+        let Manager { name, is_apply, api_version, subresource } = self.0;
         f.write_str(&fp_go::quote(name))?;
         if !subresource.is_empty() {
             write!(f, " with subresource {}", fp_go::quote(subresource))?;
         }
-        if *applies { Ok(()) } else { write!(f, " using {api_version}") }
+        if *is_apply { Ok(()) } else { write!(f, " using {api_version}") }
     }
 }

@@ -1,7 +1,6 @@
 //! The default strategy, which each built-in kind overrides in part.
 
 use fp_schema::Strategy;
-use sha2::Digest;
 
 use crate::rules;
 

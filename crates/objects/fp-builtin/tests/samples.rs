@@ -78,19 +78,19 @@ fn samples() -> impl Iterator<Item = Sample> {
 #[test]
 fn protobuf_and_json_match_go() {
     let mut n_samples = 0;
-    for Sample { message, wire, go_json: printed } in samples() {
+    for Sample { message, wire, go_json } in samples() {
         let decoded = proto::decode(message, &wire).expect(message.name);
-        let expected: Object = serde_json::from_str(printed).unwrap();
+        let expected: Object = serde_json::from_str(go_json).unwrap();
         let show = |o: &Object| serde_json::to_string_pretty(o).unwrap();
         assert_eq!(show(&decoded), show(&expected), "{}", message.name);
         let encoded = proto::encode(message, &decoded).expect(message.name);
         assert_eq!(
             STANDARD.encode(&encoded),
             STANDARD.encode(&wire),
-            "{}: {printed}",
+            "{}: {go_json}",
             message.name
         );
-        assert_eq!(String::from_utf8(proto::to_json(message, &decoded)).unwrap(), printed);
+        assert_eq!(String::from_utf8(proto::to_json(message, &decoded)).unwrap(), go_json);
         let mut unknown = Vec::new();
         let conformed = proto::conform(message, &decoded, &mut unknown).expect(message.name);
         assert_eq!((show(&conformed), unknown), (show(&decoded), vec![]));
@@ -110,8 +110,8 @@ fn conform_is_idempotent() {
         Value::Array(vec![]),
         Value::Object(Object::new()),
     ];
-    for Sample { message, go_json: printed, .. } in samples() {
-        let object: Object = serde_json::from_str(printed).unwrap();
+    for Sample { message, go_json, .. } in samples() {
+        let object: Object = serde_json::from_str(go_json).unwrap();
         for key in object.keys() {
             for replacement in &replacements {
                 let mut changed = object.clone();

@@ -249,9 +249,9 @@ impl Builder {
                 match key.take() {
                     None => *key = Some(to_map_key(&value)?),
                     Some(MapKey::Merge) => merge(map, value, line, &mut self.duplicates)?,
-                    Some(MapKey::Text { text, display: shown }) => {
+                    Some(MapKey::Text { text, display }) => {
                         if map.insert(text, value).is_some() {
-                            record_duplicate(&mut self.duplicates, &shown, line);
+                            record_duplicate(&mut self.duplicates, &display, line);
                         }
                     }
                 }

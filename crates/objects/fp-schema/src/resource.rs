@@ -5,7 +5,6 @@ use std::sync::Arc;
 use fp_base::{Gr, Gv, Gvk, Segment};
 use fp_object::field::FieldError;
 use fp_object::{Object, Value};
-use sha2::Digest;
 
 use crate::merge;
 use crate::structural::Structural;

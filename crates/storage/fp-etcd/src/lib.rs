@@ -262,8 +262,8 @@ impl Endpoint {
                     response.header = Some(header(at));
                     return Ok(response);
                 }
-                Err(fp_store::Error::Compacted { requested: asked, .. })
-                    if asked == at && n_tries < READ_TRIES_MAX => {}
+                Err(fp_store::Error::Compacted { requested, .. })
+                    if requested == at && n_tries < READ_TRIES_MAX => {}
                 Err(error) => return Err(error.into()),
             }
         }

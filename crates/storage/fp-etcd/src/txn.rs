@@ -58,7 +58,7 @@ pub async fn run(store: &dyn Store, request: &TxnRequest) -> Result<TxnOutcome, 
             Ok(None) => {}
             // Our read revision was compacted, so retry. If the request itself names a compacted
             // revision, the client gets the error.
-            Err(AttemptError::Store(Error::Compacted { requested: asked, .. })) if asked == at => {}
+            Err(AttemptError::Store(Error::Compacted { requested, .. })) if requested == at => {}
             Err(AttemptError::Store(error)) => return Err(error.into()),
             Err(AttemptError::Rejected(status)) => return Err(status),
         }

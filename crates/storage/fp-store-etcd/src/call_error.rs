@@ -67,7 +67,7 @@ impl CallError {
     /// Returns whether a retry may succeed, either later or on another server.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
-            Self::Unreachable { permanent: for_good, .. } => !for_good,
+            Self::Unreachable { permanent, .. } => !permanent,
             Self::NoResponse(_) => true,
             Self::Rejected { code, .. } => *code == code::UNAVAILABLE,
         }

@@ -16,7 +16,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use fp_base::error_chain;
 use fp_etcd::frame;
-use fp_store::Watcher;
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE};
 use http::{Request, Response};
 use http_body::Frame;

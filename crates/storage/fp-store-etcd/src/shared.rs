@@ -2,7 +2,7 @@
 
 use fp_base::Revision;
 use fp_etcd::proto::{RangeRequest, RangeResponse, ResponseHeader};
-use fp_store::{Error, ListQuery, Page, Row, Store, check_key, check_prefix, prefix_end};
+use fp_store::{Error, ListQuery, Page, Row, check_key, check_prefix, prefix_end};
 use parking_lot::Mutex;
 use tokio::sync::watch as channel;
 

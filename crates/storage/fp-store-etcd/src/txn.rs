@@ -212,8 +212,8 @@ impl Shared {
 
     async fn convert_op(&self, op: &Op) -> Result<Request, Error> {
         Ok(match op {
-            Op::Put { key, value, lifetime: life } => {
-                let lease = match life {
+            Op::Put { key, value, lifetime } => {
+                let lease = match lifetime {
                     Lifetime::Forever => 0,
                     Lifetime::Lease(id) => *id,
                     Lifetime::Secs(secs) => {

@@ -132,10 +132,10 @@ impl EtcdWatcher {
     }
 
     async fn compacted_error(&self, at: Revision) -> Error {
-        let asked = self.progress.next();
+        let requested = self.progress.next();
         let known = if at > Revision::ZERO { Ok(at) } else { self.shared.compacted().await };
         match known {
-            Ok(compacted) => Error::Compacted { requested: asked, oldest: compacted.next() },
+            Ok(compacted) => Error::Compacted { requested, oldest: compacted.next() },
             Err(error) => error,
         }
     }

@@ -129,10 +129,10 @@ impl Compactor {
 
     /// Records a committed step and replies to the requests that it completes.
     pub(crate) fn record_step(&mut self, step: StepOutcome, now: Instant, busy: bool) {
-        let StepOutcome { compacted, can_shrink: is_roomy } = step;
+        let StepOutcome { compacted, can_shrink } = step;
         self.next_step = if busy { now + STEP_PAUSE } else { now };
         self.compacted = compacted;
-        self.can_shrink = is_roomy;
+        self.can_shrink = can_shrink;
         let (done, rest) =
             std::mem::take(&mut self.waiting).into_iter().partition(|(at, _)| *at <= compacted);
         self.waiting = rest;

@@ -128,7 +128,7 @@ fn open_once(path: &Path, n_readers: usize) -> Result<OpenDatabase, OpenError> {
     let io = |source| io_error(path, source);
     let identity = DatabaseIdentity::record(path).map_err(io)?;
     peers.announce(&guard, head).map_err(io)?;
-    let Peers { write_lock: turns, head: head_file, notifier, listener } = peers;
+    let Peers { write_lock, head: head_file, notifier, listener } = peers;
     let reserve = Reserve::new(path).map_err(io)?;
     match reserve_index(path) {
         // Fail so that `open` releases the reserve and retries.
@@ -138,8 +138,7 @@ fn open_once(path: &Path, n_readers: usize) -> Result<OpenDatabase, OpenError> {
         Err(e) => tracing::warn!(error = %e, "cannot preallocate the WAL index"),
         Ok(()) => {}
     }
-    let writer =
-        WriterResources { conn, expiry, compacted, write_lock: turns, notifier, reserve, lock };
+    let writer = WriterResources { conn, expiry, compacted, write_lock, notifier, reserve, lock };
     Ok(OpenDatabase { head, writer, readers, head_file, listener, identity })
 }
 

@@ -75,8 +75,8 @@ pub(crate) struct NewestRow {
 
 impl NewestRow {
     pub(crate) fn into_row(self, key: &Key) -> Option<Row> {
-        let Self { id, deleted, created, lifetime: life, value } = self;
-        let row = Row { key: key.clone(), value, revision: Revision(id), created, lifetime: life };
+        let Self { id, deleted, created, lifetime, value } = self;
+        let row = Row { key: key.clone(), value, revision: Revision(id), created, lifetime };
         (!deleted).then_some(row)
     }
 }

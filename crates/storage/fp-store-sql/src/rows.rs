@@ -455,7 +455,7 @@ fn newest_readable(conn: &Connection, announced: Revision) -> Result<Revision, E
 fn resolve_revision(conn: &Connection, at: ReadAt) -> Result<Revision, Error> {
     let at = match at {
         ReadAt::Revision(at) => at,
-        ReadAt::Newest { announced: told } => return newest_readable(conn, told),
+        ReadAt::Newest { announced } => return newest_readable(conn, announced),
     };
     let newest = head(conn).map_err(read_error)?;
     if at > newest {

@@ -75,7 +75,7 @@ pub(crate) fn spawn(
     resources: WriterResources,
     policy: CompactionPolicy,
 ) -> std::io::Result<JoinHandle<()>> {
-    let WriterResources { mut conn, expiry, compacted, write_lock: turns, notifier, reserve, lock } =
+    let WriterResources { mut conn, expiry, compacted, write_lock, notifier, reserve, lock } =
         resources;
     let wal_pages = Arc::new(AtomicI32::new(0));
     let pages = wal_pages.clone();
@@ -104,7 +104,7 @@ pub(crate) fn spawn(
                 wal_pages,
                 checkpoint_at,
                 batching,
-                write_lock: turns,
+                write_lock,
                 notifier,
                 reserve,
                 last_poll: Instant::now(),

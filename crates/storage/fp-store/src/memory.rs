@@ -141,8 +141,8 @@ impl State {
 
     fn write(&mut self, op: &Op, now: Instant, revisions: &mut Vec<Revision>) {
         match op {
-            Op::Put { key, value, lifetime: life } => {
-                revisions.push(self.put(key, value, *life, now))
+            Op::Put { key, value, lifetime } => {
+                revisions.push(self.put(key, value, *lifetime, now))
             }
             Op::Delete { key } => revisions.extend(self.delete(key)),
             Op::Grant { lease, ttl_secs } => {

@@ -79,8 +79,8 @@ impl File {
         let sector = SECTORS[rng.below(SECTORS.len())];
         for change in &self.unsynced {
             match change {
-                Change::Write { offset: at, bytes: new } => {
-                    for (piece_offset, piece) in pieces(*at, new, sector) {
+                Change::Write { offset, bytes: new } => {
+                    for (piece_offset, piece) in pieces(*offset, new, sector) {
                         if rng.below(8) < survival_eighths {
                             write(&mut bytes, piece_offset, piece);
                         }
@@ -110,8 +110,8 @@ fn pieces(offset: usize, mut bytes: &[u8], sector: usize) -> Vec<(usize, &[u8])>
 
 fn apply(file: &mut Vec<u8>, change: &Change) {
     match change {
-        Change::Write { offset: at, bytes } => write(file, *at, bytes),
-        Change::Truncate { len: to } => file.truncate(*to),
+        Change::Write { offset, bytes } => write(file, *offset, bytes),
+        Change::Truncate { len } => file.truncate(*len),
     }
 }
 

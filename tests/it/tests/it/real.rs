@@ -36,9 +36,8 @@ fn responses_to_real_world_input_match_go_kcp() {
     for entry in &entries {
         replay.replay_entry(entry);
     }
-    let Replay { n_established: crds, n_matching: same, unsupported: refused, differences, .. } =
-        replay;
-    let n_unsupported = refused.len();
+    let Replay { n_established: crds, n_matching: same, unsupported, differences, .. } = replay;
+    let n_unsupported = unsupported.len();
     println!("{crds} CRDs served, {n_unsupported} unsupported, {same} responses match");
     assert!(
         differences.is_empty(),

@@ -174,14 +174,14 @@ impl Shared {
     }
 
     async fn update(&self, object: PooledObject) -> Result<()> {
-        let PooledObject { collection: place, current: mut next, count } = object;
+        let PooledObject { collection, current: mut next, count } = object;
         next.annotations_mut().insert(COUNT_ANNOTATION.into(), (count + 1).to_string());
         let name = next.name_any();
-        let api = self.api(place)?;
+        let api = self.api(collection)?;
         let replace = async { api.replace(&name, &PostParams::default(), &next).await };
-        let stored = self.send("update", place, replace).await?;
+        let stored = self.send("update", collection, replace).await?;
         self.return_to_pool(stored.map(|current| PooledObject {
-            collection: place,
+            collection,
             current,
             count: count + 1,
         }));

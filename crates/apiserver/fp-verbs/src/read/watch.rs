@@ -98,8 +98,8 @@ async fn start_watch(
 ) -> Result<Box<dyn Watch>, Status> {
     let backend = &target.surface.backend;
     let to_status = |e: Error| match e {
-        Error::Compacted { requested: asked, oldest } => watch_expired(asked.0, oldest.0),
-        Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
+        Error::Compacted { requested, oldest } => watch_expired(requested.0, oldest.0),
+        Error::TooNew { requested, newest } => too_new(requested.0, newest.0),
         other => from_registry(&other, target.about()),
     };
     let from = match (options.initial_events, options.revision) {
@@ -242,7 +242,7 @@ impl EventStream {
     fn error_status(&self, error: &Error) -> Status {
         match error {
             Error::Compacted { oldest, .. } => watch_expired(self.last_revision.0, oldest.0),
-            Error::TooNew { requested: asked, newest } => too_new(asked.0, newest.0),
+            Error::TooNew { requested, newest } => too_new(requested.0, newest.0),
             other => from_registry(other, crate::status::about(&self.projection.info, "")),
         }
     }

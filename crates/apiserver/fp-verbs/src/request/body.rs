@@ -58,7 +58,7 @@ pub fn decode(
         crd::check_body(body)?;
     }
     let parsed = read(expected.info, media, body)?;
-    let ParsedBody { mut object, strict_errors: mut strict } = parsed;
+    let ParsedBody { mut object, mut strict_errors } = parsed;
     if is_crd {
         crd::check_size(&object)?;
     }
@@ -71,12 +71,12 @@ pub fn decode(
             "{body_kind} in version {version:?} cannot be handled as a {kind}: {why}"
         ))
     };
-    strict.extend(normalize(expected, &mut object, report).map_err(|e| decode_error(&e))?);
+    strict_errors.extend(normalize(expected, &mut object, report).map_err(|e| decode_error(&e))?);
     match fields {
         FieldValidation::Ignore => {}
-        FieldValidation::Warn => warnings.append(&mut strict),
-        FieldValidation::Strict if strict.is_empty() => {}
-        FieldValidation::Strict => return Err(decode_error(&text::strict_message(&strict))),
+        FieldValidation::Warn => warnings.append(&mut strict_errors),
+        FieldValidation::Strict if strict_errors.is_empty() => {}
+        FieldValidation::Strict => return Err(decode_error(&text::strict_message(&strict_errors))),
     }
     Ok(object)
 }

@@ -97,8 +97,8 @@ impl Patch {
         current: &Object,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let PatchedObject { object, strict_errors: strict } = self.apply_patch(current)?;
-        self.report_strict_errors(&object, strict, warnings)?;
+        let PatchedObject { object, strict_errors } = self.apply_patch(current)?;
+        self.report_strict_errors(&object, strict_errors, warnings)?;
         Ok(object)
     }
 
@@ -167,14 +167,14 @@ impl Updater for Patch {
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
         let current = current.expect("a patch never creates an object");
-        let PatchedObject { mut object, strict_errors: mut strict } = self.apply_patch(current)?;
+        let PatchedObject { mut object, mut strict_errors } = self.apply_patch(current)?;
         let expected = ExpectedType { info: &self.info, version: self.version() };
         body::check_api_version(expected, &object)?;
         match body::normalize(expected, &mut object, self.fields != FieldValidation::Ignore) {
-            Ok(unknown) => strict.extend(unknown),
+            Ok(unknown) => strict_errors.extend(unknown),
             Err(why) => return Err(invalid_patch(&json::to_go_string(&object), &why)),
         }
-        self.report_strict_errors(&object, strict, warnings)?;
+        self.report_strict_errors(&object, strict_errors, warnings)?;
         Ok(object)
     }
 }

@@ -8,11 +8,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use crate::rig::{Rig, TIMEOUT, name, slot_spec};
+use crate::fixture::{Fixture, TIMEOUT, name, slot_spec};
 
 /// Sends raw bytes and reads responses until the front closes the connection.
-async fn send_raw(rig: &Rig, bytes: &[u8]) -> String {
-    let path = rig.dir.path().join("front.sock");
+async fn send_raw(fixture: &Fixture, bytes: &[u8]) -> String {
+    let path = fixture.dir.path().join("front.sock");
     let mut stream = UnixStream::connect(path).await.expect("connect");
     stream.write_all(bytes).await.expect("write");
     stream.shutdown().await.expect("shut down");
@@ -24,7 +24,7 @@ async fn send_raw(rig: &Rig, bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn rejects_malformed_requests() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let lines = [
         "{}\n",
         "{\"version\": 1, \"op\": \"explode\"}\n",
@@ -34,7 +34,7 @@ async fn rejects_malformed_requests() {
     ];
     let mut out = String::new();
     for line in lines {
-        out += &send_raw(&rig, line.as_bytes()).await;
+        out += &send_raw(&fixture, line.as_bytes()).await;
     }
     expect![[r#"
         {"version":1,"error":{"code":"Malformed","message":"a request must be an object with a version"}}
@@ -45,18 +45,18 @@ async fn rejects_malformed_requests() {
         {"version":1,"error":{"code":"Malformed","message":"a request must end with a newline"}}
     "#]].assert_eq(&out);
     let long = "x".repeat(40 << 10);
-    assert!(send_raw(&rig, long.as_bytes()).await.contains("at most 32768 bytes"));
-    assert_eq!(rig.control.status().await.expect("the front is still serving").generation, 0);
+    assert!(send_raw(&fixture, long.as_bytes()).await.contains("at most 32768 bytes"));
+    assert_eq!(fixture.control.status().await.expect("the front is still serving").generation, 0);
 }
 
 #[tokio::test]
 async fn serializes_concurrent_requests() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     for (slot, port) in [("a", 1), ("b", 2)] {
-        rig.set(slot, SocketAddr::from(([127, 0, 0, 1], port))).await;
+        fixture.set(slot, SocketAddr::from(([127, 0, 0, 1], port))).await;
     }
     let tasks = (0..40).map(|i| {
-        let control = Client::new(rig.dir.path());
+        let control = Client::new(fixture.dir.path());
         tokio::spawn(async move {
             let slot = name(if i % 2 == 0 { "a" } else { "b" });
             let status = control.flip(&slot).await.expect("flip");
@@ -66,8 +66,8 @@ async fn serializes_concurrent_requests() {
     for task in tasks.collect::<Vec<_>>() {
         task.await.expect("every client gets a response");
     }
-    let status = rig.control.status().await.expect("status");
-    let file = std::fs::read(rig.dir.path().join("kcp-slots.json")).expect("a file");
+    let status = fixture.control.status().await.expect("status");
+    let file = std::fs::read(fixture.dir.path().join("kcp-slots.json")).expect("a file");
     let file: serde_json::Value = serde_json::from_slice(&file).expect("JSON");
     assert_eq!(file["generation"], status.generation);
     assert_eq!(file["active"], serde_json::json!(status.live));
@@ -75,31 +75,32 @@ async fn serializes_concurrent_requests() {
 
 #[tokio::test]
 async fn does_not_flip_if_slot_file_write_fails() {
-    let (rig, _a, _b) = Rig::with_echoes().await;
-    let before = rig.control.status().await.expect("status");
-    std::fs::create_dir(rig.dir.path().join("kcp-slots.json.new"))
+    let (fixture, _a, _b) = Fixture::with_echoes().await;
+    let before = fixture.control.status().await.expect("status");
+    std::fs::create_dir(fixture.dir.path().join("kcp-slots.json.new"))
         .expect("block the temporary file");
-    let rejection = rig.control.flip(&name("b")).await.expect_err("the slot file is not writable");
+    let rejection =
+        fixture.control.flip(&name("b")).await.expect_err("the slot file is not writable");
     let ClientError::Rejected(error) = rejection else { panic!("{rejection:?}") };
     assert_eq!(error.code, ErrorCode::SlotFile);
-    assert_eq!(rig.connect_and_read_tag().await.1, b'a');
-    assert_eq!(rig.control.status().await.expect("status").generation, before.generation);
-    std::fs::remove_dir(rig.dir.path().join("kcp-slots.json.new")).expect("remove");
-    rig.flip("b").await;
-    assert_eq!(rig.connect_and_read_tag().await.1, b'b');
+    assert_eq!(fixture.connect_and_read_tag().await.1, b'a');
+    assert_eq!(fixture.control.status().await.expect("status").generation, before.generation);
+    std::fs::remove_dir(fixture.dir.path().join("kcp-slots.json.new")).expect("remove");
+    fixture.flip("b").await;
+    assert_eq!(fixture.connect_and_read_tag().await.1, b'b');
 }
 
 #[tokio::test]
 async fn rejects_unknown_slot_and_invalid_address() {
-    let rig = Rig::start().await;
-    let rejection = rig.control.flip(&name("b")).await.expect_err("slot b does not exist");
+    let fixture = Fixture::start().await;
+    let rejection = fixture.control.flip(&name("b")).await.expect_err("slot b does not exist");
     assert!(
         matches!(rejection, ClientError::Rejected(error) if error.code == ErrorCode::UnknownSlot)
     );
     let port_0 = SocketAddr::from(([127, 0, 0, 1], 0));
-    for address in [port_0, rig.running.address()] {
+    for address in [port_0, fixture.running.address()] {
         let rejection =
-            rig.control.set(slot_spec("b", address)).await.expect_err("the address is invalid");
+            fixture.control.set(slot_spec("b", address)).await.expect_err("the address is invalid");
         assert!(
             matches!(rejection, ClientError::Rejected(error) if error.code == ErrorCode::Invalid)
         );

@@ -6,23 +6,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-use crate::rig::{Echo, Rig, TIMEOUT, eventually, pattern, roundtrip};
+use crate::fixture::{Echo, Fixture, TIMEOUT, eventually, pattern, roundtrip};
 
 /// Opens a connection through the front and returns its client and server ends.
-async fn connect_through_front(rig: &Rig) -> (TcpStream, TcpStream) {
+async fn connect_through_front(fixture: &Fixture) -> (TcpStream, TcpStream) {
     let slot = TcpListener::bind("127.0.0.1:0").await.expect("bind");
-    rig.set("a", slot.local_addr().expect("an address")).await;
-    rig.flip("a").await;
-    let client = rig.connect().await;
+    fixture.set("a", slot.local_addr().expect("an address")).await;
+    fixture.flip("a").await;
+    let client = fixture.connect().await;
     let (server, _) = slot.accept().await.expect("accept");
     (client, server)
 }
 
 #[tokio::test]
 async fn forwards_half_close() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     for client_first in [true, false] {
-        let (client, server) = connect_through_front(&rig).await;
+        let (client, server) = connect_through_front(&fixture).await;
         let (mut first, mut second) =
             if client_first { (client, server) } else { (server, client) };
         first.write_all(b"the last word").await.expect("write");
@@ -43,7 +43,7 @@ async fn forwards_half_close() {
         read.expect("no timeout").expect("EOF");
         assert!(got == long, "{} of {} bytes", got.len(), long.len());
         eventually("the connection is closed", async || {
-            rig.control.status().await.expect("status").connections.open == 0
+            fixture.control.status().await.expect("status").connections.open == 0
         })
         .await;
     }
@@ -51,8 +51,8 @@ async fn forwards_half_close() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn forwards_small_and_large_payloads_intact() {
-    let (rig, _a, _b) = Rig::with_echoes().await;
-    let (mut stream, _) = rig.connect_and_read_tag().await;
+    let (fixture, _a, _b) = Fixture::with_echoes().await;
+    let (mut stream, _) = fixture.connect_and_read_tag().await;
     for n_bytes in [1, 16_383, 16_384, 65_536, 65_537, 32 << 20, 3, 1 << 20, 0, 5] {
         roundtrip(&mut stream, n_bytes, 3).await.expect("the data is echoed");
     }
@@ -60,8 +60,8 @@ async fn forwards_small_and_large_payloads_intact() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_reader_loses_no_data() {
-    let rig = Rig::start().await;
-    let (mut client, mut server) = connect_through_front(&rig).await;
+    let fixture = Fixture::start().await;
+    let (mut client, mut server) = connect_through_front(&fixture).await;
     let sent = pattern(24 << 20, 9);
     let expected = sent.clone();
     let writer = tokio::spawn(async move {
@@ -82,17 +82,17 @@ async fn slow_reader_loses_no_data() {
 
 #[tokio::test]
 async fn queues_connections_above_the_limit() {
-    let rig = Rig::with_connections(2).await;
+    let fixture = Fixture::with_connections(2).await;
     let a = Echo::start(b'a').await;
-    rig.set("a", a.address).await;
-    rig.flip("a").await;
-    let (first, _) = rig.connect_and_read_tag().await;
-    let (_second, _) = rig.connect_and_read_tag().await;
-    let mut third = rig.connect().await;
+    fixture.set("a", a.address).await;
+    fixture.flip("a").await;
+    let (first, _) = fixture.connect_and_read_tag().await;
+    let (_second, _) = fixture.connect_and_read_tag().await;
+    let mut third = fixture.connect().await;
     let mut tag = [0];
     let early = timeout(Duration::from_millis(200), third.read_exact(&mut tag)).await;
     assert!(early.is_err(), "the third connection should wait: {early:?}");
-    let status = rig.control.status().await.expect("the control socket still works");
+    let status = fixture.control.status().await.expect("the control socket still works");
     assert_eq!((status.connections.open, status.connections.limit), (2, 2));
     drop(first);
     timeout(TIMEOUT, third.read_exact(&mut tag))

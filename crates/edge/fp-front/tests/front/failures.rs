@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use crate::rig::{Echo, Rig, TIMEOUT, eventually, name};
+use crate::fixture::{Echo, Fixture, TIMEOUT, eventually, name};
 
 /// The maximum delay for a reset to count as immediate.
 const RESET_DELAY_MAX: Duration = Duration::from_millis(100);
@@ -23,10 +23,10 @@ async fn time_until_reset(stream: &mut TcpStream) -> Duration {
     start.elapsed()
 }
 
-async fn assert_resets_immediately(rig: &Rig) {
+async fn assert_resets_immediately(fixture: &Fixture) {
     let mut fastest = TIMEOUT;
     for _ in 0..TRIES {
-        let mut stream = rig.connect().await;
+        let mut stream = fixture.connect().await;
         fastest = fastest.min(time_until_reset(&mut stream).await);
     }
     assert!(fastest < RESET_DELAY_MAX, "{fastest:?}");
@@ -39,69 +39,69 @@ async fn dead_address() -> SocketAddr {
 
 #[tokio::test]
 async fn resets_client_if_slot_refuses_connection() {
-    let rig = Rig::start().await;
-    rig.set("a", dead_address().await).await;
-    rig.flip("a").await;
-    assert_resets_immediately(&rig).await;
-    let status = rig.control.status().await.expect("status");
+    let fixture = Fixture::start().await;
+    fixture.set("a", dead_address().await).await;
+    fixture.flip("a").await;
+    assert_resets_immediately(&fixture).await;
+    let status = fixture.control.status().await.expect("status");
     assert_eq!(status.connections.refused, TRIES as u64);
 }
 
 #[tokio::test]
 async fn fails_over_to_standby() {
-    let rig = Rig::with_failover().await;
+    let fixture = Fixture::with_failover().await;
     let b = Echo::start(b'b').await;
-    rig.set("a", dead_address().await).await;
-    rig.set("b", b.address).await;
-    rig.flip("a").await;
+    fixture.set("a", dead_address().await).await;
+    fixture.set("b", b.address).await;
+    fixture.flip("a").await;
     // There is no standby to fail over to yet.
-    let mut stream = rig.connect().await;
+    let mut stream = fixture.connect().await;
     time_until_reset(&mut stream).await;
-    rig.control.standby(&name("b")).await.expect("standby");
+    fixture.control.standby(&name("b")).await.expect("standby");
     // Concurrent connections all wait for the failover, and none is reset.
     let clients = tokio::join!(
-        rig.connect_and_read_tag(),
-        rig.connect_and_read_tag(),
-        rig.connect_and_read_tag()
+        fixture.connect_and_read_tag(),
+        fixture.connect_and_read_tag(),
+        fixture.connect_and_read_tag()
     );
     assert_eq!((clients.0.1, clients.1.1, clients.2.1), (b'b', b'b', b'b'));
-    let status = rig.control.status().await.expect("status");
+    let status = fixture.control.status().await.expect("status");
     assert_eq!(status.live, Some(name("b")));
     // The front does not fail back to a standby that is also dead.
     drop(b);
-    let mut stream = rig.connect().await;
+    let mut stream = fixture.connect().await;
     time_until_reset(&mut stream).await;
-    let status = rig.control.status().await.expect("status");
+    let status = fixture.control.status().await.expect("status");
     assert_eq!((status.live, status.standby), (Some(name("b")), Some(name("a"))));
 }
 
 #[tokio::test]
 async fn failover_is_off_by_default() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let b = Echo::start(b'b').await;
-    rig.set("a", dead_address().await).await;
-    rig.set("b", b.address).await;
-    rig.flip("a").await;
-    rig.control.standby(&name("b")).await.expect("standby");
-    assert_resets_immediately(&rig).await;
-    assert_eq!(rig.control.status().await.expect("status").live, Some(name("a")));
+    fixture.set("a", dead_address().await).await;
+    fixture.set("b", b.address).await;
+    fixture.flip("a").await;
+    fixture.control.standby(&name("b")).await.expect("standby");
+    assert_resets_immediately(&fixture).await;
+    assert_eq!(fixture.control.status().await.expect("status").live, Some(name("a")));
 }
 
 #[tokio::test]
 async fn resets_client_if_no_slot_is_live() {
-    let rig = Rig::start().await;
-    assert_resets_immediately(&rig).await;
+    let fixture = Fixture::start().await;
+    assert_resets_immediately(&fixture).await;
 }
 
 #[tokio::test]
 async fn forwards_reset_from_slot() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let slot = TcpListener::bind("127.0.0.1:0").await.expect("bind");
-    rig.set("a", slot.local_addr().expect("an address")).await;
-    rig.flip("a").await;
+    fixture.set("a", slot.local_addr().expect("an address")).await;
+    fixture.flip("a").await;
     let mut fastest = TIMEOUT;
     for _ in 0..TRIES {
-        let mut stream = rig.connect().await;
+        let mut stream = fixture.connect().await;
         let (server, _) = slot.accept().await.expect("accept");
         // Closing a socket with unread data sends a reset, as it does when a process is killed.
         stream.write_all(b"asked").await.expect("write");
@@ -114,29 +114,29 @@ async fn forwards_reset_from_slot() {
 
 #[tokio::test]
 async fn forwards_reset_from_client() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let slot = TcpListener::bind("127.0.0.1:0").await.expect("bind");
-    rig.set("a", slot.local_addr().expect("an address")).await;
-    rig.flip("a").await;
-    let stream = rig.connect().await;
+    fixture.set("a", slot.local_addr().expect("an address")).await;
+    fixture.flip("a").await;
+    let stream = fixture.connect().await;
     let (mut server, _) = slot.accept().await.expect("accept");
     server.write_all(b"unread").await.expect("write");
     stream.peek(&mut [0]).await.expect("the data arrives");
     drop(stream);
     time_until_reset(&mut server).await;
     eventually("the connection is closed", async || {
-        rig.control.status().await.expect("status").connections.open == 0
+        fixture.control.status().await.expect("status").connections.open == 0
     })
     .await;
 }
 
 #[tokio::test]
 async fn delivers_response_before_request_is_complete() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let slot = TcpListener::bind("127.0.0.1:0").await.expect("bind");
-    rig.set("a", slot.local_addr().expect("an address")).await;
-    rig.flip("a").await;
-    let mut stream = rig.connect().await;
+    fixture.set("a", slot.local_addr().expect("an address")).await;
+    fixture.flip("a").await;
+    let mut stream = fixture.connect().await;
     let (mut server, _) = slot.accept().await.expect("accept");
     server.write_all(b"too large").await.expect("write");
     server.shutdown().await.expect("shut down");
@@ -167,23 +167,23 @@ async fn black_hole() -> (TcpListener, Vec<TcpStream>) {
 
 #[tokio::test]
 async fn pending_connect_times_out_or_follows_flip() {
-    let rig = Rig::start().await;
+    let fixture = Fixture::start().await;
     let (hole, _queued) = black_hole().await;
     let b = Echo::start(b'b').await;
-    rig.set("a", hole.local_addr().expect("an address")).await;
-    rig.set("b", b.address).await;
-    rig.flip("a").await;
-    let mut timed_out = rig.connect().await;
+    fixture.set("a", hole.local_addr().expect("an address")).await;
+    fixture.set("b", b.address).await;
+    fixture.flip("a").await;
+    let mut timed_out = fixture.connect().await;
     let waited = time_until_reset(&mut timed_out).await;
     assert!(waited > RESET_DELAY_MAX, "expected a timeout, not an immediate reset: {waited:?}");
-    let mut redirected = rig.connect().await;
+    let mut redirected = fixture.connect().await;
     eventually("the front is connecting to slot a", async || {
-        let status = rig.control.status().await.expect("status");
+        let status = fixture.control.status().await.expect("status");
         status.slots[&name("a")].open == 1
     })
     .await;
     let start = Instant::now();
-    rig.flip("b").await;
+    fixture.flip("b").await;
     assert_eq!(redirected.read_u8().await.expect("a greeting"), b'b');
     let waited = start.elapsed();
     assert!(

@@ -3,7 +3,7 @@
 mod control;
 mod copying;
 mod failures;
+mod fixture;
 mod flip;
-mod rig;
 mod start;
 mod takeover;

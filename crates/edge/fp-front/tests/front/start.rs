@@ -8,8 +8,8 @@ use expect_test::expect;
 use fp_front::control::Client;
 use fp_front::{Error, ExitReason, Front, FrontOptions};
 
-use crate::rig::{
-    Echo, Process, Rig, connect_and_read_tag, front_binary, front_command, name, options,
+use crate::fixture::{
+    Echo, Fixture, Process, connect_and_read_tag, front_binary, front_command, name, options,
     roundtrip, slot_spec,
 };
 
@@ -120,11 +120,12 @@ async fn rejects_invalid_slot_file() {
 
 #[tokio::test]
 async fn rejects_second_front_in_same_directory() {
-    let rig = Rig::start().await;
-    let error = Front::start(options(rig.dir.path())).await.err().expect("the directory is locked");
+    let fixture = Fixture::start().await;
+    let error =
+        Front::start(options(fixture.dir.path())).await.err().expect("the directory is locked");
     assert!(matches!(error, Error::StateDir(_)), "{error}");
     assert!(error.to_string().ends_with("is in use by another front"), "{error}");
-    let taken = FrontOptions { listen: rig.running.address(), ..options(rig.dir.path()) };
+    let taken = FrontOptions { listen: fixture.running.address(), ..options(fixture.dir.path()) };
     let other = tempfile::tempdir().expect("a directory");
     let error = Front::start(FrontOptions { dir: other.path().into(), ..taken }).await;
     assert!(matches!(error.err(), Some(Error::Listen { .. })), "the address is in use");
@@ -132,10 +133,10 @@ async fn rejects_second_front_in_same_directory() {
 
 #[tokio::test]
 async fn stop_drains_connections_and_cleans_up() {
-    let (rig, _a, _b) = Rig::with_echoes().await;
-    let address = rig.running.address();
-    let (mut old, _) = rig.connect_and_read_tag().await;
-    let stopping = tokio::spawn(rig.running.stop());
+    let (fixture, _a, _b) = Fixture::with_echoes().await;
+    let address = fixture.running.address();
+    let (mut old, _) = fixture.connect_and_read_tag().await;
+    let stopping = tokio::spawn(fixture.running.stop());
     while std::net::TcpStream::connect(address).is_ok() {
         tokio::task::yield_now().await;
     }
@@ -143,9 +144,15 @@ async fn stop_drains_connections_and_cleans_up() {
     assert!(!stopping.is_finished());
     drop(old);
     assert_eq!(stopping.await.expect("no panic"), ExitReason::Stopped);
-    assert!(!rig.dir.path().join("front.sock").exists());
-    let restarted = FrontOptions { listen: address, ..options(rig.dir.path()) };
-    let restarted = Front::start(restarted).await.expect("the address and the directory are free");
+    assert!(!fixture.dir.path().join("front.sock").exists());
+    // A child that another test has just forked holds a copy of the lock until it calls exec.
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
+    let restarted = loop {
+        match Front::start(FrontOptions { listen: address, ..options(fixture.dir.path()) }).await {
+            Err(_) if std::time::Instant::now() < deadline => tokio::task::yield_now().await,
+            result => break result.expect("the address and the directory are free"),
+        }
+    };
     assert_eq!(connect_and_read_tag(restarted.address()).await.expect("a greeting").1, b'a');
     let (mut stream, _) = connect_and_read_tag(restarted.address()).await.expect("a greeting");
     drop(restarted);

@@ -11,23 +11,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use crate::rig::{
-    Echo, Process, Rig, TIMEOUT, connect_and_read_tag, eventually, front_command, name, options,
-    roundtrip, slot_spec,
+use crate::fixture::{
+    Echo, Fixture, Process, TIMEOUT, connect_and_read_tag, eventually, front_command, name,
+    options, roundtrip, slot_spec,
 };
 
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-async fn start_successor(rig: &Rig) -> FrontHandle {
-    let take = FrontOptions { take: true, ..options(rig.dir.path()) };
+async fn start_successor(fixture: &Fixture) -> FrontHandle {
+    let take = FrontOptions { take: true, ..options(fixture.dir.path()) };
     Front::start(take).await.expect("the takeover succeeds")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn takeover_under_load_refuses_no_connections() {
-    let (mut rig, _a, _b) = Rig::with_echoes().await;
-    let address = rig.running.address();
-    let (mut old, _) = rig.connect_and_read_tag().await;
+    let (mut fixture, _a, _b) = Fixture::with_echoes().await;
+    let address = fixture.running.address();
+    let (mut old, _) = fixture.connect_and_read_tag().await;
     let done = Arc::new(AtomicBool::new(false));
     let n_served = Arc::new(AtomicUsize::new(0));
     let storm = (0..24_u8).map(|client| {
@@ -42,7 +42,7 @@ async fn takeover_under_load_refuses_no_connections() {
         })
     });
     let storm: Vec<_> = storm.collect();
-    let (control, control_done) = (rig.control.clone(), done.clone());
+    let (control, control_done) = (fixture.control.clone(), done.clone());
     let control_task = tokio::spawn(async move {
         while !control_done.load(Ordering::Relaxed) {
             control.status().await.expect("one of the two fronts responds");
@@ -50,13 +50,13 @@ async fn takeover_under_load_refuses_no_connections() {
     });
     let mut before = 0;
     for _ in 0..5 {
-        let next = start_successor(&rig).await;
+        let next = start_successor(&fixture).await;
         assert_eq!(next.address(), address);
-        let mut replaced = std::mem::replace(&mut rig.running, next);
-        let (_, tag) = rig.connect_and_read_tag().await;
+        let mut replaced = std::mem::replace(&mut fixture.running, next);
+        let (_, tag) = fixture.connect_and_read_tag().await;
         assert_eq!(tag, b'a', "the live slot should be unchanged");
-        rig.flip("b").await;
-        rig.flip("a").await;
+        fixture.flip("b").await;
+        fixture.flip("a").await;
         assert!(n_served.load(Ordering::Relaxed) > before, "clients should keep making progress");
         before = n_served.load(Ordering::Relaxed);
         let exited = timeout(Duration::from_millis(100), replaced.wait()).await;
@@ -76,16 +76,19 @@ async fn takeover_under_load_refuses_no_connections() {
 
 #[tokio::test]
 async fn replaced_front_exits_after_last_connection() {
-    let (mut rig, _a, _b) = Rig::with_echoes().await;
-    let (old, _) = rig.connect_and_read_tag().await;
-    let next = start_successor(&rig).await;
-    let mut replaced = std::mem::replace(&mut rig.running, next);
+    let (mut fixture, _a, _b) = Fixture::with_echoes().await;
+    let (old, _) = fixture.connect_and_read_tag().await;
+    let next = start_successor(&fixture).await;
+    let mut replaced = std::mem::replace(&mut fixture.running, next);
     let exited = timeout(Duration::from_millis(100), replaced.wait()).await;
     assert!(exited.is_err(), "the old front still has a connection");
     drop(old);
     assert_eq!(timeout(TIMEOUT, replaced.wait()).await, Ok(ExitReason::HandedOver));
-    assert!(rig.control.status().await.is_ok(), "the new front should serve the control socket");
-    let third = Front::start(options(rig.dir.path())).await;
+    assert!(
+        fixture.control.status().await.is_ok(),
+        "the new front should serve the control socket"
+    );
+    let third = Front::start(options(fixture.dir.path())).await;
     assert!(matches!(third.err(), Some(Error::StateDir(_))), "the new front should hold the lock");
 }
 
@@ -121,8 +124,8 @@ async fn hands_over_all_descriptors_between_processes() {
 
 #[tokio::test]
 async fn failed_takeover_leaves_old_front_serving() {
-    let (rig, _a, _b) = Rig::with_echoes().await;
-    let path = rig.dir.path().join("front.sock");
+    let (fixture, _a, _b) = Fixture::with_echoes().await;
+    let path = fixture.dir.path().join("front.sock");
     for message in ["", "nonsense"] {
         let mut stream = UnixStream::connect(&path).await.expect("connect");
         stream.write_all(b"{\"version\": 1, \"op\": \"take\"}\n").await.expect("write");
@@ -130,15 +133,15 @@ async fn failed_takeover_leaves_old_front_serving() {
         assert!(n > 0, "the front should offer its sockets");
         stream.write_all(message.as_bytes()).await.expect("write");
         drop(stream);
-        rig.flip("b").await;
-        assert_eq!(rig.connect_and_read_tag().await.1, b'b');
-        rig.flip("a").await;
+        fixture.flip("b").await;
+        assert_eq!(fixture.connect_and_read_tag().await.1, b'b');
+        fixture.flip("a").await;
     }
     let elsewhere = SocketAddr::from(([127, 0, 0, 2], 0));
-    let take = FrontOptions { take: true, listen: elsewhere, ..options(rig.dir.path()) };
+    let take = FrontOptions { take: true, listen: elsewhere, ..options(fixture.dir.path()) };
     let error = Front::start(take).await.err().expect("the address does not match");
     assert!(matches!(error, Error::AddressMismatch { .. }), "{error}");
-    assert_eq!(rig.connect_and_read_tag().await.1, b'a');
+    assert_eq!(fixture.connect_and_read_tag().await.1, b'a');
 }
 
 #[tokio::test]

@@ -70,7 +70,7 @@ impl Execution<'_> {
     /// the backup to finish.
     fn is_service_down(&self) -> bool {
         let old = self.journal.running_old().filter(|_| !self.journal.outage);
-        self.journal.cool.is_none()
+        self.journal.old_standby.is_none()
             && old.is_some_and(|old| self.slots.check_running(&old.slot).is_err())
     }
 

@@ -17,9 +17,9 @@ impl Execution<'_> {
     /// it is still serving as the leader and is left running.
     pub(super) fn stop_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        let maybe_signalled = self.journal.done.end == Some(ShutdownState::Meant);
+        let maybe_signalled = self.journal.done.old_shutdown == Some(ShutdownState::Pending);
         if maybe_signalled && self.is_still_serving(&old.slot)? {
-            self.journal.done.end = None;
+            self.journal.done.old_shutdown = None;
             return Ok(());
         }
         // If the new slot has died, clients are waiting.
@@ -27,7 +27,7 @@ impl Execution<'_> {
         let timeout = if is_urgent { limits::RETRY_DELAY } else { limits::READYZ_TIMEOUT };
         self.slots.process(&old.slot, Role::Server).kill_after(timeout)?;
         self.slots.process(&old.slot, Role::Store).terminate(limits::ABANDON_TIMEOUT)?;
-        self.journal.done.ended = true;
+        self.journal.done.old_exited = true;
         Ok(())
     }
 
@@ -46,7 +46,7 @@ impl Execution<'_> {
 
     pub(super) fn ready_old(&mut self) -> Result<(), Error> {
         let old = self.old()?;
-        self.journal.done.again =
+        self.journal.done.restarted_address =
             Some(self.old_slots.wait_ready(&old.slot, &old.program, "ready-old")?);
         Ok(())
     }
@@ -54,22 +54,22 @@ impl Execution<'_> {
     pub(super) fn flip_back(&mut self) -> Result<(), Error> {
         let old = self.old()?;
         let registered = self.cx.status()?.slots.get(&old.slot).map(|slot| slot.address);
-        let address = self.journal.done.again.or(registered);
+        let address = self.journal.done.restarted_address.or(registered);
         let address =
             address.ok_or_else(|| Error::Failed(format!("slot {} has no address", old.slot)))?;
         self.slots.make_live(&old.slot, address, &old.program)?;
         self.old_slots.wait_ready_through_front(&old.slot)?;
-        if let Some(standby) = &self.journal.warm {
+        if let Some(standby) = &self.journal.new_standby {
             self.slots.stop(standby)?;
         }
         self.slots.release_dead_lease(&self.old_slots.prober(&old.slot, address)?);
-        self.journal.done.returned = true;
+        self.journal.done.old_is_live = true;
         Ok(())
     }
 
     pub(super) fn stop_new(&mut self) -> Result<(), Error> {
         let slot = self.journal.new.slot.clone();
-        if self.journal.new.program.kind == ServerKind::Kcp && self.journal.done.returned {
+        if self.journal.new.program.kind == ServerKind::Kcp && self.journal.done.old_is_live {
             self.disconnect(&slot)?;
         }
         self.slots.stop(&slot)?;
@@ -109,7 +109,7 @@ impl Execution<'_> {
             key_material::save(&self.cx.layout, &self.cx.layout.slot(&old.slot))?;
         }
         // Register the standby again, because the flips replaced it in the front.
-        if let Some(standby) = &self.journal.cool
+        if let Some(standby) = &self.journal.old_standby
             && self.slots.process(standby, Role::Server).is_running()?
             && self.cx.status()?.live.as_ref() != Some(standby)
         {

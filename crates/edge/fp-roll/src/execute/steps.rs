@@ -26,7 +26,7 @@ impl Execution<'_> {
             files::create_private_dir(dir)?;
         }
         key_material::copy_into(&self.cx.layout, live.as_ref(), &slot)?;
-        self.journal.done.material = true;
+        self.journal.done.keys_ready = true;
         Ok(())
     }
 
@@ -43,10 +43,12 @@ impl Execution<'_> {
     }
 
     pub(super) fn start_new(&mut self) -> Result<(), Error> {
-        if let Some(old) = self.journal.running_old().filter(|_| self.journal.done.end.is_none()) {
+        if let Some(old) =
+            self.journal.running_old().filter(|_| self.journal.done.old_shutdown.is_none())
+        {
             self.journal.done.holder = self.lease_holder(&old.slot.clone())?;
         }
-        self.journal.done.begun = true;
+        self.journal.done.start_attempted = true;
         self.save_journal()?;
         let spec = self.journal.new.clone();
         self.slots.start(&spec.slot, &spec.program)?;
@@ -161,12 +163,12 @@ impl Execution<'_> {
     /// immediately.
     pub(super) fn drain(&mut self) -> Result<(), Error> {
         let Some(old) = self.journal.old.clone() else { return Ok(()) };
-        if self.journal.outage && self.journal.done.end.is_none() {
+        if self.journal.outage && self.journal.done.old_shutdown.is_none() {
             self.save_old_binary()?;
             self.journal.done.holder = self.lease_holder(&old.slot)?;
         }
-        let maybe_signalled = self.journal.done.end.is_some();
-        self.journal.done.end = Some(ShutdownState::Meant);
+        let maybe_signalled = self.journal.done.old_shutdown.is_some();
+        self.journal.done.old_shutdown = Some(ShutdownState::Pending);
         self.save_journal()?;
         if !self.journal.outage {
             self.wait_until_drained(&old.slot, limits::SIGTERM_DELAY)?;
@@ -181,7 +183,7 @@ impl Execution<'_> {
         if !maybe_signalled || !self.is_shutting_down(&old.slot)? {
             self.slots.process(&old.slot, Role::Server).signal(Signal::TERM)?;
         }
-        self.journal.done.end = Some(ShutdownState::Told);
+        self.journal.done.old_shutdown = Some(ShutdownState::Signalled);
         Ok(())
     }
 
@@ -269,7 +271,7 @@ impl Execution<'_> {
             }
             std::thread::sleep(limits::POLL_INTERVAL);
         }
-        self.journal.done.lease = true;
+        self.journal.done.lease_moved = true;
         Ok(())
     }
 
@@ -291,7 +293,7 @@ impl Execution<'_> {
         let Some(old) = self.journal.old.clone() else { return Ok(()) };
         let outage = self.journal.outage;
         if !self.cx.settings.wait && !outage && old.program.kind == ServerKind::Ferroplane {
-            self.journal.done.left = true;
+            self.journal.done.old_left_running = true;
             return Ok(());
         }
         let server = self.slots.process(&old.slot, Role::Server);
@@ -329,8 +331,12 @@ impl Execution<'_> {
         let running_binary =
             Process::new(&slot, Role::Server).running_binary(&self.journal.new.program.binary)?;
         program::save(&running_binary, self.cx.layout.dir())?;
-        let warm = self.journal.warm.clone().filter(|_| self.journal.done.warmed == Some(true));
-        Config { warm, ..self.journal.config.clone() }.write(&self.cx.layout.config())?;
+        let standby_slot = self
+            .journal
+            .new_standby
+            .clone()
+            .filter(|_| self.journal.done.new_standby_started == Some(true));
+        Config { standby_slot, ..self.journal.config.clone() }.write(&self.cx.layout.config())?;
         if let Some(old) =
             self.journal.old.as_ref().filter(|old| old.program.kind == ServerKind::Kcp)
         {

@@ -24,7 +24,7 @@ fn roll(old: Option<bool>, outage: bool) -> State {
         program: program(),
         password_file: None,
         standby: false,
-        warm: None,
+        standby_slot: None,
     };
     State {
         live: old.map(|_| name("a")),
@@ -76,8 +76,8 @@ fn plans_successful_rolls() {
         expect!["drain retire backup material start ready lease probe flip finish"],
     );
     let mut with_standby = roll(Some(true), false);
-    with_standby.journal.cool = Some(name("c"));
-    with_standby.journal.warm = Some(name("d"));
+    with_standby.journal.old_standby = Some(name("c"));
+    with_standby.journal.new_standby = Some(name("d"));
     check(
         steps,
         with_standby.clone(),
@@ -93,10 +93,11 @@ fn plans_successful_rolls() {
     );
     // The standby replaces a dead live slot.
     let mut promoted = roll(Some(false), false);
-    promoted.journal.warm = Some(name("d"));
+    promoted.journal.new_standby = Some(name("d"));
     promoted.new_running = true;
     let done = &mut promoted.journal.done;
-    (done.backed_up, done.material, done.begun, done.started) = (true, true, true, true);
+    (done.backed_up, done.keys_ready, done.start_attempted, done.started) =
+        (true, true, true, true);
     check(steps, promoted, expect!["ready flip probe warm finish"]);
     let state = roll(Some(true), false);
     assert_eq!(outline(&state.journal).join(" "), steps(state));
@@ -169,10 +170,10 @@ fn fail_each_step(mut state: State) -> String {
         {
             failed.journal.failure = Some("x".into());
             if step == RollStep::Drain {
-                failed.journal.done.end = Some(ShutdownState::Meant);
+                failed.journal.done.old_shutdown = Some(ShutdownState::Pending);
             }
             if step == RollStep::Start {
-                failed.journal.done.begun = true;
+                failed.journal.done.start_attempted = true;
             }
             if matches!(step, RollStep::Probe | RollStep::Confirm) {
                 failed.journal.done.probe = Some("roll-1-2".into());

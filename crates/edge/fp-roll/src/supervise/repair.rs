@@ -95,7 +95,7 @@ fn observe(
     Ok(ObservedState {
         live: live.clone(),
         standby,
-        is_standby_recorded: slots.config.warm == front.standby,
+        is_standby_recorded: slots.config.standby_slot == front.standby,
         wants_standby: slots.config.standby,
         healthy,
         interrupted,
@@ -162,7 +162,7 @@ fn start_standby(
     let slot = slot.map_or_else(|| begin::free_slot(layout, std::slice::from_ref(live)), Ok)?;
     slots.cx.events.step("warm", &format!("start slot {slot} as the standby"));
     // Record the standby first, so that the next roll stops it even if this function fails.
-    Config { warm: Some(slot.clone()), ..slots.config.clone() }.write(&layout.config())?;
+    Config { standby_slot: Some(slot.clone()), ..slots.config.clone() }.write(&layout.config())?;
     kill_if_draining(slots, &slot)?;
     slots.start_standby(&slot, live, program)
 }

@@ -54,31 +54,28 @@ pub struct ApiBindingSnapshot<'a> {
 
 /// Plans a single LogicalCluster update for all bindings, followed by an update for each changed
 /// binding.
-pub fn plan(s: &ApiBindingSnapshot<'_>) -> Plan {
-    let names: Vec<&str> = s.bindings.iter().map(|b| b.object.name()).collect();
-    let mut shared = Shared { locks: s.logical_cluster.map(Locks::read), first_stage: Vec::new() };
+pub fn plan(snapshot: &ApiBindingSnapshot<'_>) -> Plan {
+    let names: Vec<&str> = snapshot.bindings.iter().map(|b| b.object.name()).collect();
+    let mut shared =
+        Shared { locks: snapshot.logical_cluster.map(Locks::read), first_stage: Vec::new() };
     if let Some(Ok(locks)) = &mut shared.locks {
-        locks.release_stale(&names, s.crds, s.now);
+        locks.release_stale(&names, snapshot.crds, snapshot.now);
     }
     let mut updates = Vec::new();
-    for binding in s.bindings.iter().filter(|b| !b.object.is_deleting()) {
-        let new = BindingPlanner {
-            snapshot: s,
-            binding,
-            new: binding.object.clone(),
-            shared: &mut shared,
-        }
-        .run();
+    for binding in snapshot.bindings.iter().filter(|b| !b.object.is_deleting()) {
+        let new =
+            BindingPlanner { snapshot, binding, new: binding.object.clone(), shared: &mut shared }
+                .run();
         updates.extend(action::update(
-            cluster_scoped(s.cluster, gvr::api_bindings()),
+            cluster_scoped(snapshot.cluster, gvr::api_bindings()),
             binding.object,
             new,
         ));
     }
-    if let (Some(old), Some(Ok(locks))) = (s.logical_cluster, shared.locks)
+    if let (Some(old), Some(Ok(locks))) = (snapshot.logical_cluster, shared.locks)
         && let Some(new) = locks.write(old)
     {
-        let target = cluster_scoped(s.cluster, gvr::logical_clusters());
+        let target = cluster_scoped(snapshot.cluster, gvr::logical_clusters());
         shared.first_stage.extend(action::update(target, old, new));
     }
     Plan::none().then(shared.first_stage).then(updates)

@@ -6,7 +6,6 @@ use fp_admission::namespace::ReadNamespace;
 use fp_auth::rbac::Rbac;
 use fp_auth::{Authorizer, User};
 use fp_base::{ClusterName, ClusterScope};
-use fp_object::meta::Meta;
 use fp_verbs::limits::pool::Pool;
 
 use super::counts::ObjectCounts;

@@ -6,6 +6,7 @@ use fp_auth::union::{AllowGroups, Union};
 use fp_auth::{AUTHENTICATED, User};
 use fp_base::{Gr, Identity, Segment};
 use fp_informer::{Change, ChangeKind, TableId};
+use fp_object::meta::Meta;
 use fp_schema::{Origin, ResourceInfo, Subresource};
 use serde_json::{Value, json};
 

@@ -77,8 +77,8 @@ impl<'a> Evaluator<'a> {
         }
         let out = match &fold.step {
             FoldStep::General(step) => self.eval(step),
-            FoldStep::Grow { filter, growth: what } => match self.passes_filter(filter.as_ref()) {
-                Ok(true) => self.grow(fold.register, what),
+            FoldStep::Grow { filter, growth } => match self.passes_filter(filter.as_ref()) {
+                Ok(true) => self.grow(fold.register, growth),
                 Ok(false) => return Ok(true),
                 Err(error) => Err(error),
             },

@@ -193,12 +193,12 @@ pub fn with_server_fields(
 }
 
 fn outline(json: &[u8]) -> Option<MetadataOutline> {
-    let (metadata_at, metadata) = metadata_members(json)?;
+    let (metadata_start, metadata) = metadata_members(json)?;
     let annotations = match find_member(json, &metadata, "annotations") {
         Some(member) if json[member.value.start] == b'{' => scan_members(json, member.value.start)?,
         _ => Vec::new(),
     };
-    Some(MetadataOutline { metadata_start: metadata_at, metadata, annotations })
+    Some(MetadataOutline { metadata_start, metadata, annotations })
 }
 
 /// Like [`with_server_fields`], but first validates the JSON. Also returns the result of

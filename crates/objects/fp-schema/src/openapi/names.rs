@@ -3,7 +3,6 @@
 use fp_base::Gv;
 use fp_object::Value;
 use serde_json::json;
-use sha2::Digest;
 
 pub(super) const META_V1: &str = "io.k8s.apimachinery.pkg.apis.meta.v1";
 /// The prefix of component references.

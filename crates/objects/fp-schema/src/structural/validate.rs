@@ -450,10 +450,10 @@ impl<'b> Validator<'b> {
     fn too_many(&mut self, path: &Path<'_>, actual: usize, max: i64, noun: &str) {
         let name = format_path(path);
         let message = format!("{name} in body should have at most {max} {noun}");
-        let FieldError { kind, bad_value: bad, detail, .. } =
+        let FieldError { kind, bad_value, detail, .. } =
             FieldError::too_many("", actual, usize::try_from(max).unwrap_or(0));
         let (detail, message) = (detail.into(), unprefixed(message.into()));
-        self.add(PendingError { kind, name: Some(name), bad_value: bad, detail, message });
+        self.add(PendingError { kind, name: Some(name), bad_value, detail, message });
     }
 
     pub(super) fn check_object(

@@ -3,7 +3,6 @@
 use bytes::BytesMut;
 use fp_base::error_chain;
 use fp_etcd::take_message;
-use fp_store::{Store, Watcher};
 use http::Response;
 use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use http_body_util::BodyExt;

@@ -48,10 +48,10 @@ pub(crate) fn txn_scope(txn: &Txn) -> TxnScope {
 impl Shared {
     pub(crate) async fn lease(&self, id: LeaseId) -> Result<Option<Lease>, Error> {
         let Some(found) = self.fetch_lease(id, false).await? else { return Ok(None) };
-        let left = Duration::from_secs(found.ttl.unsigned_abs());
+        let remaining = Duration::from_secs(found.ttl.unsigned_abs());
         Ok(Some(Lease {
             ttl_secs: u32::try_from(found.granted_ttl).unwrap_or(u32::MAX),
-            remaining: left,
+            remaining,
         }))
     }
 

@@ -155,8 +155,8 @@ async fn full_etcd_rejects_writes() {
         match write(&store, Vec::new(), set(&key, &value)).await {
             Ok(_) => {}
             Err(Error::Unknown(_)) => unknown.push(key),
-            Err(Error::Unavailable { reason: what, .. }) => {
-                assert!(what.contains("no space left"), "{what}");
+            Err(Error::Unavailable { reason, .. }) => {
+                assert!(reason.contains("no space left"), "{reason}");
                 rejected.push(key);
             }
             Err(error) => panic!("{error}"),

@@ -121,8 +121,8 @@ pub(crate) fn ranges<'t>(
 /// Returns the leases that the plan must look up, and the revoked leases, whose keys it needs.
 pub(crate) fn leases<'t>(jobs: impl Iterator<Item = Job<'t>>) -> (Vec<LeaseId>, Vec<LeaseId>) {
     let (mut all, mut revoked) = (Vec::new(), Vec::new());
-    for Job { txn, expected_expiry: unrenewed } in jobs {
-        all.extend(unrenewed.map(|(id, _)| id));
+    for Job { txn, expected_expiry } in jobs {
+        all.extend(expected_expiry.map(|(id, _)| id));
         all.extend(txn.compares.iter().filter_map(|compare| match compare {
             Compare::Lease(id, _) => Some(*id),
             _ => None,
@@ -141,8 +141,8 @@ impl Plan {
     pub(crate) fn new<'t>(jobs: impl Iterator<Item = Job<'t>>, stored: StoredState) -> Self {
         let state = |newest: NewestRow| {
             let id = RowRef::Existing(newest.id);
-            let NewestRow { created, lifetime: life, value, deleted, .. } = newest;
-            let live = LiveRow { id, created: RowRef::Existing(created.0), lifetime: life, value };
+            let NewestRow { created, lifetime, value, deleted, .. } = newest;
+            let live = LiveRow { id, created: RowRef::Existing(created.0), lifetime, value };
             KeyState { last: id, live: (!deleted).then_some(live) }
         };
         let mut states: HashMap<Key, KeyState> =

@@ -7,9 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fp_base::Revision;
-use fp_store::{
-    Batch, Error, KEY_BYTES_MAX, Key, ListQuery, Page, Row, Store, Watcher, prefix_end,
-};
+use fp_store::{Batch, Error, KEY_BYTES_MAX, Key, ListQuery, Page, Row, prefix_end};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicBool;
 
 use fp_base::Revision;
-use fp_store::{Error, Store};
+use fp_store::Error;
 
 use crate::file_identity::DatabaseIdentity;
 use crate::hub::Hub;

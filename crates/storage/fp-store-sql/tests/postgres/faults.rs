@@ -220,7 +220,7 @@ async fn lost_writes_stop_the_store() {
     let stopped = async {
         loop {
             match try_put(&store, "/a", "3").await {
-                Err(Error::Unavailable { reason: what, .. }) if what.contains("lost") => return,
+                Err(Error::Unavailable { reason, .. }) if reason.contains("lost") => return,
                 Ok(revision) => panic!("revision {revision} was reused"),
                 Err(_) => tokio::task::yield_now().await,
             }

@@ -77,8 +77,8 @@ async fn format_rows(store: &PostgresStore) -> String {
     let page = store.list(ListQuery::default()).await.expect("list");
     let line = |row: &fp_store::Row| {
         let value = String::from_utf8_lossy(&row.value);
-        let fp_store::Row { key, revision, created, lifetime: life, .. } = row;
-        format!("{key} {value:?} {created}..{revision} lease {}\n", life.ttl_secs())
+        let fp_store::Row { key, revision, created, lifetime, .. } = row;
+        format!("{key} {value:?} {created}..{revision} lease {}\n", lifetime.ttl_secs())
     };
     page.rows.iter().map(line).collect()
 }

@@ -61,8 +61,8 @@ async fn format_rows(store: &SqliteStore) -> String {
 
 fn format_row(row: &Row) -> String {
     let value = String::from_utf8_lossy(&row.value);
-    let Row { key, revision, created, lifetime: life, .. } = row;
-    format!("{key} {value:?} {created}..{revision} lease {}", life.ttl_secs())
+    let Row { key, revision, created, lifetime, .. } = row;
+    format!("{key} {value:?} {created}..{revision} lease {}", lifetime.ttl_secs())
 }
 
 fn format_events(events: &[Event]) -> String {

@@ -74,10 +74,13 @@ pub async fn keys_with_a_lease(store: Arc<dyn Store>) {
         store.lease_keys(ID).await.expect("keys"),
         ["/l/a".into(), "/l/b".into()] as [Key; 2]
     );
-    let Lease { ttl_secs, remaining: left } =
+    let Lease { ttl_secs, remaining } =
         store.lease(ID).await.expect("lease").expect("the lease exists");
     assert_eq!(ttl_secs, 3600);
-    assert!(left > Duration::from_secs(3500) && left <= Duration::from_secs(3600), "{left:?}");
+    assert!(
+        remaining > Duration::from_secs(3500) && remaining <= Duration::from_secs(3600),
+        "{remaining:?}"
+    );
 
     let from = head(&store).await.next();
     let mut watcher = watch(&store, "/l/", from).await;

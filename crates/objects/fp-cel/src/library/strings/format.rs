@@ -1,7 +1,5 @@
 //! The `format` function: parses format strings and formats values (`ext/formatting.go`).
 
-use std::fmt::Write;
-
 use fp_go::{quote, quote_bytes};
 
 use super::number::{WIDTH_MAX, fixed, scientific};

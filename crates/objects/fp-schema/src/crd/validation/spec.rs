@@ -127,8 +127,9 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
         unique &= seen.insert(name);
         push_invalid(forms::is_dns1035_label(name), &at.child("name"), name, &mut errors);
         let status = if per_version_status { fields.has_status() } else { top.has_status() };
-        let (status, costs) = (StatusSubresource { enabled: status }, cost_limit_for(version, old));
-        let options = ValidationOptions { status, cost_limit: costs, effort: &effort };
+        let (status, cost_limit) =
+            (StatusSubresource { enabled: status }, cost_limit_for(version, old));
+        let options = ValidationOptions { status, cost_limit, effort: &effort };
         validate_version(version, fields, options, &at, &mut errors);
     }
     validate_version_list(list, unique, &versions_path, &mut errors);
@@ -139,10 +140,11 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
         let at = path.child("validation");
         let at = at.child("openAPIV3Schema");
         // The shared schema is treated as belonging to the first version.
-        let costs = list.first().map_or(CostLimit::Enforce, |version| cost_limit_for(version, old));
+        let cost_limit =
+            list.first().map_or(CostLimit::Enforce, |version| cost_limit_for(version, old));
         let options = ValidationOptions {
             status: StatusSubresource { enabled: any_status },
-            cost_limit: costs,
+            cost_limit,
             effort: &effort,
         };
         errors.extend(validate_schema(schema, options, &at));

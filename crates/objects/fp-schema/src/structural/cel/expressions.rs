@@ -70,7 +70,7 @@ fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, effort: &CompileBudget
     set.decl = decl;
 }
 
-fn compile_rule(rule: &mut Rule, decl: &Decl, effort: &CompileBudget) {
+fn compile_rule(rule: &mut Rule, decl: &Decl, budget: &CompileBudget) {
     if rule.text.is_empty() {
         return;
     }
@@ -78,7 +78,7 @@ fn compile_rule(rule: &mut Rule, decl: &Decl, effort: &CompileBudget) {
     let old = if rule.optional_old_self { Type::optional(ty.clone()) } else { ty.clone() };
     let variables = [Variable { name: "self", ty }, Variable { name: "oldSelf", ty: old }];
     let library = Library::kubernetes();
-    let env = Env { library, variables: &variables, root: Some(decl), budget: effort };
+    let env = Env { library, variables: &variables, root: Some(decl), budget };
     let compiled = match Program::compile_with_type(&rule.text, &env, Some(&Type::Bool)) {
         Err(Error::Issues(issues)) => Err(format!("compilation failed: {issues}")),
         Err(Error::Literal(detail)) => Err(format!("program instantiation failed: {detail}")),

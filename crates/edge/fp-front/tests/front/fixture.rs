@@ -1,4 +1,4 @@
-//! The test rig: a front with echo servers as its slots.
+//! The test fixture: a front with echo servers as its slots.
 
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddr;
@@ -50,13 +50,13 @@ async fn echo(mut stream: TcpStream, tag: u8) -> io::Result<()> {
     write.shutdown().await
 }
 
-pub struct Rig {
+pub struct Fixture {
     pub dir: TempDir,
     pub running: FrontHandle,
     pub control: Client,
 }
 
-impl Rig {
+impl Fixture {
     pub async fn start() -> Self {
         Self::with_connections(1000).await
     }
@@ -79,12 +79,12 @@ impl Rig {
 
     /// Starts a front with the slots `a` and `b`, and makes `a` live.
     pub async fn with_echoes() -> (Self, Echo, Echo) {
-        let rig = Self::start().await;
+        let fixture = Self::start().await;
         let (a, b) = (Echo::start(b'a').await, Echo::start(b'b').await);
-        rig.set("a", a.address).await;
-        rig.set("b", b.address).await;
-        rig.flip("a").await;
-        (rig, a, b)
+        fixture.set("a", a.address).await;
+        fixture.set("b", b.address).await;
+        fixture.flip("a").await;
+        (fixture, a, b)
     }
 
     pub async fn set(&self, slot: &str, address: SocketAddr) -> FrontStatus {
