@@ -163,7 +163,7 @@ fn etcd(flags: &Args<'_>, text: &str) -> Result<Backend, Error> {
     let tls = fp_store_etcd::TlsFiles { ca, certificate, key };
     match Servers::parse(&urls, tls) {
         Ok(servers) => Ok(Backend::Etcd(servers.into())),
-        Err(e) => Err(Error::value("endpoint", text, e.to_string())),
+        Err(e) => Err(Error::value("endpoint", redact_endpoint(text), e.to_string())),
     }
 }
 
@@ -190,7 +190,7 @@ pub fn backend(flags: &Args<'_>, text: &str) -> Result<Backend, Error> {
     {
         return Err(Error::value(flag, file, "only applies to a postgres:// or https:// store"));
     }
-    let invalid = |message: &str| Err(Error::value("endpoint", text, message));
+    let invalid = |message: &str| Err(Error::value("endpoint", redact_endpoint(text), message));
     match scheme {
         "sqlite" => {
             let path = rest.split('?').next().unwrap_or_default();
@@ -252,6 +252,10 @@ fn version(text: String) -> Result<String, Error> {
     }
 }
 
+fn redact_endpoint(text: &str) -> String {
+    if text.contains("://") { redact_dsn(text) } else { text.to_owned() }
+}
+
 #[cfg(test)]
 mod tests {
     use expect_test::{Expect, expect};
@@ -276,6 +280,17 @@ mod tests {
             }
         };
         want.assert_eq(&actual);
+    }
+
+    #[test]
+    fn errors_omit_the_password() {
+        check(
+            &["--endpoint=mysql://user:secret@host/db"],
+            &[],
+            expect![
+                "--endpoint=mysql://user@host/db: this kind of store is not supported; use sqlite://<file> or postgres://..."
+            ],
+        );
     }
 
     #[test]

@@ -119,3 +119,9 @@ fn limits_runtime_cost() {
     let many = "l.map(a, a)".to_owned() + &".map(a, a)".repeat(20) + ".size()";
     assert_eq!(run(many), "1000");
 }
+
+#[test]
+fn extreme_numbers_in_strings_do_not_panic() {
+    assert_eq!(run("'%.70000e'.format([1.0]).size()".into()), "70000");
+    assert!(run("timestamp(0).getHours('-2147483648:00')".into()).starts_with("strconv.Atoi"));
+}

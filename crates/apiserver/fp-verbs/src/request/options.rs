@@ -278,6 +278,8 @@ pub struct ListOptions<'a> {
     pub continue_token: &'a str,
     /// The requested `resourceVersion`, or `None` if it is empty.
     pub revision: Option<Revision>,
+    /// Whether to read exactly at `revision`. As in Kubernetes, a limit implies this unless
+    /// `resourceVersionMatch` is set.
     pub exact: bool,
     pub timeout_secs: Option<u64>,
     pub bookmarks: bool,
@@ -310,20 +312,19 @@ impl<'a> ListOptions<'a> {
             limit: usize::try_from(limit).unwrap_or(0),
             continue_token,
             revision: parse_revision(text)?,
-            exact: matching == "Exact",
+            exact: matching == "Exact" || (matching.is_empty() && limit > 0),
             timeout_secs: timeout.and_then(|t| u64::try_from(t).ok()).filter(|t| *t > 0),
             bookmarks: query_flag(query, "allowWatchBookmarks").unwrap_or(false),
             initial_events,
         })
     }
 
-    /// Returns the freshness for a list without a continue token. Kubernetes treats a
-    /// `resourceVersion` with a limit as exact, so that the pages are consistent.
+    /// Returns the freshness for a list without a continue token.
     pub fn freshness(&self) -> Freshness {
         match self.revision {
             None => Freshness::Newest,
             Some(Revision::ZERO) => Freshness::Any,
-            Some(value) if self.exact || (self.limit > 0) => Freshness::Exact(value),
+            Some(value) if self.exact => Freshness::Exact(value),
             Some(value) => Freshness::AtLeast(value),
         }
     }
@@ -408,6 +409,12 @@ mod tests {
 
     fn check(got: &[String], want: Expect) {
         want.assert_eq(&got.join("\n"));
+    }
+
+    #[test]
+    fn a_limit_does_not_override_not_older_than() {
+        let query = "resourceVersion=7&resourceVersionMatch=NotOlderThan&limit=5";
+        assert_eq!(list(query, false), "(AtLeast(Revision(7)), 5, None)");
     }
 
     #[test]

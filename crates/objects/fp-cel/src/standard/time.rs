@@ -93,7 +93,7 @@ fn offset_secs(zone: &str, at: Timestamp) -> Result<i32> {
             .ok_or_else(|| EvalError::new(format!("unknown time zone {zone}")));
     };
     let number = |text: &str| {
-        text.parse::<i32>().ok().filter(|n| n.abs() <= 24 * 60).ok_or_else(|| {
+        text.parse::<i32>().ok().filter(|n| n.unsigned_abs() <= 24 * 60).ok_or_else(|| {
             let quoted = fp_go::quote(text);
             EvalError::new(format!("strconv.Atoi: parsing {quoted}: invalid syntax"))
         })

@@ -33,7 +33,7 @@ pub fn fixed(value: f64, precision: usize) -> String {
 /// Formats a number for `%e`, with six decimal places and a power of ten, padded to `width`.
 pub fn scientific(value: f64, width: usize) -> String {
     if !value.is_finite() {
-        return format!("{:>width$}", format_non_finite(value));
+        return pad_left(&format_non_finite(value), width);
     }
     let plain = format!("{:.6e}", value.abs());
     let (mantissa, exponent) = plain.split_once('e').unwrap_or((&plain, "0"));
@@ -46,7 +46,12 @@ pub fn scientific(value: f64, width: usize) -> String {
     for digit in format!("{:0>2}", exponent.trim_start_matches('-')).bytes() {
         out.push(SUPERSCRIPTS[usize::from(digit - b'0')]);
     }
-    format!("{out:>width$}")
+    pad_left(&out, width)
+}
+
+/// `format!` cannot do this, because it panics on widths above 65,535.
+fn pad_left(text: &str, width: usize) -> String {
+    " ".repeat(width.saturating_sub(text.chars().count())) + text
 }
 
 const SUPERSCRIPTS: [char; 10] = [
