@@ -19,7 +19,7 @@ run: build
 build: need
 	$(CARGO) build --release --locked --package ferroplane
 
-# The tests use a debug build, because a release build would take longer than it saves.
+# The tests use a debug build, because a release build costs more time than it saves.
 debug: need
 	$(CARGO) build --locked --package ferroplane
 
@@ -37,7 +37,7 @@ unit: need need-postgres etcd
 	TOOLS=$(TOOLS) $(CARGO) test --workspace --locked --exclude it --tests
 
 # Tests that are independent of the store also run on PostgreSQL and etcd. If KCP_BIN and KINE_BIN
-# name a Go kcp and a kine binary, the tests also exchange stores with them.
+# point to Go kcp and kine binaries, the tests also check storage compatibility with them.
 integration: need need-postgres tools debug
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT)
@@ -48,12 +48,12 @@ integration: need need-postgres tools debug
 	  $(CARGO) test --locked $(IT) -- bindings client_go objects paths watch workspaces \
 	  --skip compacted_revisions_return_410
 
-## crash-test: ten minutes of kill -9 under write load
+## crash-test: repeatedly kill -9 a server under write load, for ten minutes
 crash-test: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) CRASH_SECS=600 \
 	  $(CARGO) test --locked $(IT) crash -- --nocapture
 
-## leader-test: stop fifty leaders and pause fifty past their lease, on PostgreSQL
+## leader-test: on PostgreSQL, stop the leader 50 times, and pause it 50 times until its lease expires
 leader-test: need need-postgres tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) LEADER_ROUNDS=50 \
 	  $(CARGO) test --locked $(IT) leader -- --nocapture
@@ -63,19 +63,19 @@ siege: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) SIEGE_SECS=600 \
 	  $(CARGO) test --locked $(IT) siege -- --nocapture
 
-## scale: memory during and after full-size floods; start and deletion with 20,000 workspaces
+## scale: measure memory use during and after full-size floods, and startup and deletion with 20,000 workspaces
 scale: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT) isolation::scale -- --ignored --nocapture --test-threads=1
 
-## fairness: the latency of 50 quiet tenants next to one that sends at full speed
+## fairness: measure the latency of 50 quiet tenants while another tenant floods the server
 fairness: need-go build
 	cd tests/tools/fairload && $(GO) run . $(CARGO_TARGET_DIR)/release/ferroplane
 
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls
 
-## rolls: run 20 rolls and 50 failovers under load; with KCP_BIN, also roll Go kcp and migrate from and to it
+## rolls: run 20 rolls and 50 failovers under load; with KCP_BIN, also roll Go kcp and migrate to and from it
 rolls: need tools writers build
 	$(CARGO) build --locked $(ROLLS)
 	$(ROLLS_BIN) roll --caddy $${KCP_BIN:+--kind ferroplane --kind kcp}
@@ -83,7 +83,7 @@ rolls: need tools writers build
 	if test -n "$$KCP_BIN"; then $(ROLLS_BIN) migrate; fi
 
 # This is not part of `test`, because kube and its dependencies take minutes to build.
-## rolls-test: lint and test the program behind `rolls`
+## rolls-test: lint and test the test harness that `make rolls` runs
 rolls-test: need need-deny tools writers build
 	$(CARGO) fmt $(ROLLS) --check
 	$(CARGO) clippy $(ROLLS) --all-targets --locked -- -D warnings
@@ -100,13 +100,13 @@ histories: need need-postgres etcd
 	for backend in memory sqlite postgres etcd grpc; do \
 	  TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/history suite --backend $$backend --runs 200 || exit 1; done
 
-## kill-loop: ten minutes of kill -9 on each of SQLite and PostgreSQL, with a store of 1 GiB
+## kill-loop: repeatedly kill -9 a 1 GiB store, for ten minutes each on SQLite and PostgreSQL
 kill-loop: need need-postgres
 	$(CARGO) build --locked --package history
 	for backend in sqlite postgres; do \
 	  $(CARGO_TARGET_DIR)/debug/history kill-loop --backend $$backend --secs 600 --mib 1024 || exit 1; done
 
-## etcd3-suite: the storage tests of k8s.io/apiserver against `ferroplane store`, in a copy of that module
+## etcd3-suite: run the storage tests of k8s.io/apiserver against `ferroplane store`, in a copy of that module
 etcd3-suite: need need-go build
 	rm -rf $(TOOLS)/apiserver && mkdir -p $(TOOLS)
 	cd $(TOOLS) && $(GO) mod download k8s.io/apiserver@$(APISERVER) && \
@@ -117,7 +117,7 @@ etcd3-suite: need need-go build
 	  count() { grep -ac "^ *--- $$1" $(TOOLS)/etcd3-suite.log; }; \
 	  echo "$$(count PASS) passed, $$(count FAIL) failed: $(TOOLS)/etcd3-suite.log"; exit $$code
 
-## apiextensions-suite: the integration tests of k8s.io/apiextensions-apiserver, each in a workspace of its own, in a copy of that module
+## apiextensions-suite: run the integration tests of k8s.io/apiextensions-apiserver, each in its own workspace, in a copy of that module
 apiextensions-suite: need need-go build
 	rm -rf $(TOOLS)/apiextensions && mkdir -p $(TOOLS)
 	cd $(TOOLS) && $(GO) mod download k8s.io/apiextensions-apiserver@$(APISERVER) && \
@@ -135,7 +135,7 @@ k8s-e2e: need need-go tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane KUBECTL=$(TOOLS)/kubectl K8SE2E=$(TOOLS)/k8se2e \
 	  TABLE=tests/oracle/e2e/kubernetes.tsv OUT=$(TOOLS)/k8s-e2e sh tests/tools/k8se2e/run.sh
 
-## install: the binary and the kubectl plugins, under PREFIX/bin
+## install: install the binary and the kubectl plugins in PREFIX/bin
 install: build
 	install -d $(PREFIX)/bin
 	install $(CARGO_TARGET_DIR)/release/ferroplane $(PREFIX)/bin/ferroplane
@@ -155,7 +155,7 @@ tools: need-go need-caddy need-promtool etcd
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm4 helm.sh/helm/v4/cmd/helm
 	cd tests/tools/applyoracle && $(GO) build -o $(TOOLS)/applyoracle .
 
-# The plain HTTP clients of `rolls`. They also need node.
+# Builds the plain HTTP clients for `make rolls`. One of them needs Node.js.
 writers: need-go
 	cd tests/tools/writers && $(GO) build -o $(TOOLS)/writer .
 	python3 -m venv $(TOOLS)/python
@@ -168,31 +168,31 @@ etcd: need-go
 
 need:
 	@command -v $(CARGO) >/dev/null || { echo "cargo (Rust 1.95 or newer) is missing: install it with rustup"; exit 1; }
-	@command -v cc >/dev/null || { echo "installing gcc with apt-get (the bundled SQLite and TLS library are C)"; \
+	@command -v cc >/dev/null || { echo "installing gcc with apt-get (the bundled SQLite and TLS library are written in C)"; \
 	  apt-get update -qq && apt-get install -y -qq gcc libc6-dev; }
 
 need-deny:
-	@test -x $(TOOLS)/bin/cargo-deny || { echo "building cargo-deny (checks deny.toml), once"; \
+	@test -x $(TOOLS)/bin/cargo-deny || { echo "building cargo-deny to check deny.toml (first run only)"; \
 	  $(CARGO) install --quiet --debug --locked --root $(TOOLS) cargo-deny@0.20.2; }
 
 # The tests start their own servers in temporary directories. Turning off create_main_cluster stops
 # the package from starting one.
 need-postgres:
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || command -v initdb >/dev/null || { \
-	  echo "installing postgresql with apt-get (the tests of the PostgreSQL store start one)"; \
+	  echo "installing postgresql with apt-get (the PostgreSQL store tests need it)"; \
 	  apt-get update -qq && apt-get install -y -qq postgresql-common && \
 	  sed -i 's/^#*create_main_cluster.*/create_main_cluster = false/' /etc/postgresql-common/createcluster.conf && \
 	  apt-get install -y -qq postgresql; }
 
-# Tests deploy/caddy. The Debian package is only unpacked, because installing it starts a server on
-# port 80. If it is unavailable, those tests are skipped.
+# Fetches Caddy for the deploy/caddy tests. The Debian package is only unpacked, because installing
+# it starts a server on port 80. If it is unavailable, those tests are skipped.
 need-caddy:
 	@test -x $(TOOLS)/caddy || { mkdir -p $(TOOLS)/caddy-package && cd $(TOOLS)/caddy-package && \
 	  { apt-get download -qq caddy || { apt-get update -qq && apt-get download -qq caddy; }; } && \
 	  dpkg-deb -x caddy_*.deb . && install usr/bin/caddy ../caddy; } 2>/dev/null || \
-	  echo "caddy is missing, and apt-get cannot find it: the tests of deploy/caddy will not run"
+	  echo "caddy is missing, and apt-get cannot find it: the deploy/caddy tests will not run"
 
-# Tests the alert rules. Unpacked like Caddy, so that no server is installed.
+# Fetches promtool for the alert rule tests. As with Caddy, the package is only unpacked.
 need-promtool:
 	@test -x $(TOOLS)/promtool || { mkdir -p $(TOOLS)/prometheus-package && cd $(TOOLS)/prometheus-package && \
 	  { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && \

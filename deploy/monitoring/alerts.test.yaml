@@ -1,5 +1,5 @@
 # promtool test rules alerts.test.yaml
-# In each test, the server is healthy for 30 minutes and then has the problem.
+# In each test, the server is healthy for 30 minutes and then develops the problem.
 rule_files: [alerts.yaml]
 tests:
   - interval: 1m
@@ -25,7 +25,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: ferroplane}
             exp_annotations:
-              summary: The store takes no writes, or memory does not follow it. See /readyz?verbose.
+              summary: The store is not accepting writes, or the informer is out of sync with it. See /readyz?verbose.
   - interval: 1m
     input_series:
       - series: 'etcd_request_duration_seconds_bucket{job="ferroplane",le="0.4"}'
@@ -55,7 +55,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: More than 5 % of requests fail. Search the log for "request failed".
+              summary: More than 5% of requests are failing. Search the log for "request failed".
   - interval: 1m
     input_series:
       - series: 'apiserver_request_duration_seconds_bucket{job="ferroplane",verb="GET",le="1"}'
@@ -95,7 +95,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: ferroplane}
             exp_annotations:
-              summary: An audit backend loses events. Search the log for "audit events were lost".
+              summary: An audit backend is losing events. Search the log for "audit events were lost".
   - interval: 1m
     input_series:
       - series: 'workqueue_depth{job="ferroplane"}'
@@ -107,7 +107,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ferroplane}
             exp_annotations:
-              summary: The controller in the name label does not keep up.
+              summary: A controller is falling behind. The name label identifies it.
   - interval: 1m
     input_series:
       - series: 'workqueue_retries_total{job="ferroplane"}'
@@ -121,7 +121,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ferroplane}
             exp_annotations:
-              summary: Most reconciles of a controller fail. Search the log for "reconcile failed"; conflicts need -v=4.
+              summary: Most of a controller's reconciles are failing. Search the log for "reconcile failed"; conflicts are only logged with -v=4.
   - interval: 1m
     input_series:
       - series: 'apiserver_panics_total{job="ferroplane"}'
@@ -145,4 +145,4 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ferroplane}
             exp_annotations:
-              summary: Some stored objects cannot be decoded. The log names their keys.
+              summary: Some stored objects cannot be decoded. Their keys are in the log.

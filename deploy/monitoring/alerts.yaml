@@ -15,7 +15,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The store takes no writes, or memory does not follow it. See /readyz?verbose.
+          summary: The store is not accepting writes, or the informer is out of sync with it. See /readyz?verbose.
       - alert: FerroplaneStoreSlow
         expr: |
           histogram_quantile(0.99, sum by (instance, le) (rate(etcd_request_duration_seconds_bucket{job="ferroplane"}[5m]))) > 0.4
@@ -30,7 +30,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: More than 5 % of requests fail. Search the log for "request failed".
+          summary: More than 5% of requests are failing. Search the log for "request failed".
       - alert: FerroplaneRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (instance, le) (rate(apiserver_request_duration_seconds_bucket{job="ferroplane",verb!~"WATCH|LIST"}[5m]))) > 1
@@ -50,7 +50,7 @@ groups:
           increase(apiserver_audit_error_total{job="ferroplane"}[5m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: An audit backend loses events. Search the log for "audit events were lost".
+          summary: An audit backend is losing events. Search the log for "audit events were lost".
       - alert: FerroplaneControllerBehind
         expr: |
           workqueue_depth{job="ferroplane"} > 100
@@ -58,7 +58,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The controller in the name label does not keep up.
+          summary: A controller is falling behind. The name label identifies it.
       - alert: FerroplaneControllerFailing
         expr: |
           rate(workqueue_retries_total{job="ferroplane"}[5m])
@@ -66,7 +66,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Most reconciles of a controller fail. Search the log for "reconcile failed"; conflicts need -v=4.
+          summary: Most of a controller's reconciles are failing. Search the log for "reconcile failed"; conflicts are only logged with -v=4.
       - alert: FerroplanePanics
         expr: |
           increase(apiserver_panics_total{job="ferroplane"}[10m]) > 0
@@ -80,4 +80,4 @@ groups:
           ferroplane_unreadable_objects{job="ferroplane"} > 0
         labels: {severity: warning}
         annotations:
-          summary: Some stored objects cannot be decoded. The log names their keys.
+          summary: Some stored objects cannot be decoded. Their keys are in the log.

@@ -14,7 +14,7 @@ const IO_LIBRARIES: &[&str] = &["tokio", "http", "hyper", "rustls", "rusqlite", 
 #[rustfmt::skip]
 const RULES: &[(&str, &str, &str)] = &[
     ("base", "", ""),
-    ("net", "", "tokio http hyper rustls"),
+    ("net", "base", "tokio http hyper rustls"),
     ("profile", "", "tokio"),
     ("go", "", ""),
     ("object", "go", ""),

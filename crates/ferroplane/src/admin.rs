@@ -28,8 +28,8 @@ const ACCOUNTS_FILE: &str = ".account-token-store";
 pub enum Error {
     #[error("cannot read {path}")]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("{path} is not a kubeconfig: {why}; move it away and start again")]
-    Kubeconfig { path: PathBuf, why: String },
+    #[error("{path} is not a kubeconfig: {reason}; move it away and start again")]
+    Kubeconfig { path: PathBuf, reason: String },
     #[error("the admin token in {kubeconfig} is no longer valid; remove {store} and start again")]
     StaleToken { kubeconfig: PathBuf, store: PathBuf },
     #[error(
@@ -37,8 +37,8 @@ pub enum Error {
          start again"
     )]
     MissingToken { kubeconfig: PathBuf, store: PathBuf },
-    #[error("{path} is not an admin token store: {why}; remove it and start again")]
-    Store { path: PathBuf, why: &'static str },
+    #[error("{path} is not an admin token store: {reason}; remove it and start again")]
+    Store { path: PathBuf, reason: &'static str },
     #[error(transparent)]
     Write(#[from] root_dir::Error),
 }
@@ -166,7 +166,7 @@ fn read_kubeconfig_tokens(path: &Path) -> Result<BTreeMap<String, String>, Error
     let read =
         read_if_exists(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let Some(content) = read else { return Ok(BTreeMap::new()) };
-    let fail = |why: String| Error::Kubeconfig { path: path.to_owned(), why };
+    let fail = |reason: String| Error::Kubeconfig { path: path.to_owned(), reason };
     let (config, _) = yaml::decode_value(&content).map_err(|e| fail(e.to_string()))?;
     let users =
         config.get("users").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
@@ -186,7 +186,7 @@ fn stored_accounts(path: &Path) -> Result<BTreeMap<String, Record>, Error> {
     let read =
         read_if_exists(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
     let Some(content) = read else { return Ok(BTreeMap::new()) };
-    let fail = Error::Store { path: path.to_owned(), why: "it is not JSON" };
+    let fail = Error::Store { path: path.to_owned(), reason: "it is not JSON" };
     let Ok(Value::Object(all)) = serde_json::from_slice(&content) else { return Err(fail) };
     let record = |(name, v): (String, Value)| {
         let text = |key: &str| v.get(key).and_then(Value::as_str).map(str::to_owned);
@@ -204,7 +204,7 @@ fn shard_admin_token(files: &Files, tokens: &BTreeMap<String, String>) -> Result
     let Some(stored) = stored else { return Ok(Uuid::new_v4().to_string()) };
     let stored: TokenHash = stored
         .try_into()
-        .map_err(|_| Error::Store { path: path.clone(), why: "it is not 32 bytes" })?;
+        .map_err(|_| Error::Store { path: path.clone(), reason: "it is not 32 bytes" })?;
     let (kubeconfig, store) = (files.kubeconfig.clone(), path.clone());
     match tokens.get(SHARD_ADMIN) {
         None => Err(Error::MissingToken { kubeconfig, store }),

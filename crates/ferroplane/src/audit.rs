@@ -93,7 +93,7 @@ fn log_config(args: &Args<'_>) -> Result<Option<file::Config>, Error> {
             None | Some("json") => false,
             Some("legacy") => true,
             Some(other) => {
-                return Err(Error::value("audit-log-format", other, "is not json or legacy"));
+                return Err(Error::value("audit-log-format", other, "must be json or legacy"));
             }
         },
         bytes_max: u64::from(args.parsed::<u32>("audit-log-maxsize")?) << 20,
@@ -110,7 +110,7 @@ fn sink_config(args: &Args<'_>, backend: &str) -> Result<sink::Config, Error> {
     let flag = |suffix: &str| format!("audit-{backend}-{suffix}");
     if let Some(other) = args.non_empty(&flag("version")).filter(|version| *version != API_VERSION)
     {
-        return Err(Error::value(&flag("version"), other, format!("is not {API_VERSION}")));
+        return Err(Error::value(&flag("version"), other, format!("must be {API_VERSION}")));
     }
     let truncates = args.bool(&flag("truncate-enabled"), false)?;
     Ok(sink::Config {
@@ -122,7 +122,7 @@ fn sink_config(args: &Args<'_>, backend: &str) -> Result<sink::Config, Error> {
                 return Err(Error::value(
                     &flag("mode"),
                     other,
-                    "is not batch, blocking or blocking-strict",
+                    "must be batch, blocking or blocking-strict",
                 ));
             }
         },

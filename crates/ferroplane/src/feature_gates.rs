@@ -78,13 +78,13 @@ const OFF_KUBERNETES: &[&str] = &[
 pub fn check(pairs: &[String]) -> Result<Vec<String>, Error> {
     let mut warnings = Vec::new();
     for pair in pairs {
-        let malformed = || Error::value(FLAG, pair.clone(), "is not Name=true or Name=false");
+        let malformed = || Error::value(FLAG, pair.clone(), "must be Name=true or Name=false");
         let (name, value) = pair.split_once('=').ok_or_else(malformed)?;
         let requested: bool = value.to_ascii_lowercase().parse().map_err(|_| malformed())?;
         let on = ON.contains(&name);
         if !on && !OFF.contains(&name) && !OFF_KUBERNETES.contains(&name) {
-            let why = format!("unrecognized feature gate: {name}");
-            return Err(Error::value(FLAG, pair.clone(), why));
+            let reason = format!("unrecognized feature gate: {name}");
+            return Err(Error::value(FLAG, pair.clone(), reason));
         }
         if requested != on {
             let state =
@@ -113,8 +113,8 @@ mod tests {
         check_one("CacheAPIs=true", "feature gate CacheAPIs is not implemented yet and stays off");
         check_one("WatchList=False", "feature gate WatchList cannot be turned off");
         check_one("Nope=true", "--feature-gates=Nope=true: unrecognized feature gate: Nope");
-        check_one("WatchList", "--feature-gates=WatchList: is not Name=true or Name=false");
-        check_one("WatchList=1", "--feature-gates=WatchList=1: is not Name=true or Name=false");
+        check_one("WatchList", "--feature-gates=WatchList: must be Name=true or Name=false");
+        check_one("WatchList=1", "--feature-gates=WatchList=1: must be Name=true or Name=false");
     }
 
     /// kcp's test framework passes these four gates whenever it starts a server.

@@ -63,13 +63,13 @@ pub struct Args<'a>(pub &'a ArgMatches);
 pub enum Error {
     #[error("--{0} is not available in this version of Ferroplane")]
     Unsupported(&'static str),
-    #[error("--{flag}={value}: {why}")]
-    Value { flag: String, value: String, why: String },
+    #[error("--{flag}={value}: {reason}")]
+    Value { flag: String, value: String, reason: String },
 }
 
 impl Error {
-    pub fn value(flag: &str, value: impl Into<String>, why: impl Into<String>) -> Self {
-        Self::Value { flag: flag.into(), value: value.into(), why: why.into() }
+    pub fn value(flag: &str, value: impl Into<String>, reason: impl Into<String>) -> Self {
+        Self::Value { flag: flag.into(), value: value.into(), reason: reason.into() }
     }
 }
 
@@ -135,7 +135,7 @@ impl Args<'_> {
         match self.non_empty(flag) {
             None => Ok(default),
             Some(text) => duration::parse_non_negative(text).ok_or_else(|| {
-                Error::value(flag, text, "is not a duration such as 1h30m, 45s or 500ms")
+                Error::value(flag, text, "must be a duration such as 1h30m, 45s or 500ms")
             }),
         }
     }

@@ -33,17 +33,17 @@ pub enum Error {
 }
 
 /// A serving certificate and key in PEM format. `certificate` ends with the CA that signed it.
-pub struct CertAndKey {
+pub struct ServingCert {
     pub certificate: Vec<u8>,
     pub key: Vec<u8>,
 }
 
 /// Reads a certificate and its key from files.
-pub fn read_cert_and_key(certificate: &Path, key: &Path) -> Result<CertAndKey, Error> {
+pub fn read_cert_and_key(certificate: &Path, key: &Path) -> Result<ServingCert, Error> {
     let read = |path: &Path| {
         std::fs::read(path).map_err(|source| Error::Read { path: path.to_owned(), source })
     };
-    Ok(CertAndKey { certificate: read(certificate)?, key: read(key)? })
+    Ok(ServingCert { certificate: read(certificate)?, key: read(key)? })
 }
 
 /// Loads and validates the service account keys in `paths`. If there are none, uses `sa.key` in the

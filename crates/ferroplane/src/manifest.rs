@@ -1,7 +1,7 @@
 //! `ferroplane storage-manifest`: describes what this binary writes to a store.
 //!
-//! The manifest is derived from the same tables that the server uses, without accessing any files
-//! or store.
+//! The manifest is derived from the built-in resources and the bootstrap plan. No file or store is
+//! read.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -14,7 +14,7 @@ use fp_kcp::bootstrap::{self, WriteKind};
 use fp_kcp::names::group;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
-use fp_roll::manifest::{Codec, FORMAT, Manifest, Program, VERSION, hash};
+use fp_roll::manifest::{FORMAT, Manifest, Program, StorageFormat, VERSION, hash};
 
 use crate::flags::{self, Args};
 use crate::options::Options;
@@ -45,13 +45,13 @@ pub fn run(args: &ArgMatches) -> Result<()> {
     let manifest = manifest()?;
     let text = match args.get_one::<String>("output").map(String::as_str) {
         Some("json") => format!("{}\n", serde_json::to_string_pretty(&manifest)?),
-        _ => text(&manifest),
+        _ => format_text(&manifest),
     };
     std::io::stdout().lock().write_all(text.as_bytes()).context("print the manifest")
 }
 
 /// Formats the manifest in columns, with one line per entry.
-fn text(manifest: &Manifest) -> String {
+fn format_text(manifest: &Manifest) -> String {
     let mut out = format!("{}\ntable     {}\n", manifest.program, manifest.table);
     let mut line = |category: &str, name: &str, value: &str| {
         out.push_str(&format!("{category:<9} {name} {value}\n"));
@@ -76,9 +76,9 @@ pub fn manifest() -> Result<Manifest> {
         objects: BTreeMap::new(),
     };
     let (mut schemas, mut exports) = (BTreeMap::new(), Vec::new());
-    let levels = bootstrap::plan(&config()?, &|_, _, _, _| None);
-    let creates = levels.into_iter().flat_map(|level| level.writes);
-    for write in creates.filter(|write| write.kind == WriteKind::Create) {
+    let levels = bootstrap::plan(&default_bootstrap_config()?, &|_, _, _, _| None);
+    let writes = levels.into_iter().flat_map(|level| level.writes);
+    for write in writes.filter(|write| write.kind == WriteKind::Create) {
         let (gr, object) = (write.gvr.gr().to_string(), write.object);
         match gr.as_str() {
             CRDS => {
@@ -117,31 +117,31 @@ pub fn manifest() -> Result<Manifest> {
 }
 
 /// Returns the codec of each built-in resource that is stored.
-fn builtins() -> BTreeMap<String, Codec> {
+fn builtins() -> BTreeMap<String, StorageFormat> {
     let stored = fp_builtin::resources()
         .iter()
         .filter(|info| info.verbs.contains(&"get") && fp_builtin::stored_as(info).is_none());
     let row = |info: &std::sync::Arc<fp_schema::ResourceInfo>| {
         let codec = if &*info.gr.group == group::APIEXTENSIONS { JSON } else { PROTOBUF };
         let version = fp_builtin::stored_gv(info).version.to_string();
-        (info.gr.to_string(), Codec { version, codec: codec.into() })
+        (info.gr.to_string(), StorageFormat { version, codec: codec.into() })
     };
     stored.map(row).collect()
 }
 
 /// Returns the name and codec of the resource that a CRD or APIResourceSchema defines.
-fn custom_resource_codec(definition: &Object) -> Option<(String, Codec)> {
+fn custom_resource_codec(definition: &Object) -> Option<(String, StorageFormat)> {
     let plural = definition.text(&["spec", "names", "plural"])?;
     let gr = Gr::new(definition.text(&["spec", "group"])?, plural);
     let versions = definition.at(&["spec", "versions"])?.as_array()?;
     let storage = versions.iter().find(|version| version["storage"] == true)?;
     let version = storage.get("name").and_then(Value::as_str)?.to_owned();
-    Some((gr.to_string(), Codec { version, codec: JSON.into() }))
+    Some((gr.to_string(), StorageFormat { version, codec: JSON.into() }))
 }
 
 /// Returns the bootstrap config for default flags. The URLs are empty, because no hashed object
 /// contains them.
-fn config() -> Result<bootstrap::Config> {
+fn default_bootstrap_config() -> Result<bootstrap::Config> {
     let matches = flags::command().try_get_matches_from(["start"])?;
     let (options, _) = Options::from_flags(&Args(&matches))?;
     Ok(bootstrap::Config {
@@ -171,7 +171,7 @@ mod tests {
     /// Pins the storage format of each resource, and the number of schemas and objects. If this
     /// output changes, the new version cannot share a store with older ones.
     #[test]
-    fn resources() {
+    fn storage_formats_are_pinned() {
         let Manifest { table, resources, schemas, objects, .. } = manifest().unwrap();
         let mut lines: String = resources.iter().map(|(name, c)| format!("{name} {c}\n")).collect();
         lines.push_str(&format!(

@@ -184,7 +184,7 @@ impl Options {
 
 fn address(flags: &Args<'_>) -> Result<IpAddr, Error> {
     let text = flags.non_empty("bind-address").unwrap_or("0.0.0.0");
-    text.parse().map_err(|_| Error::value("bind-address", text, "is not an IP address"))
+    text.parse().map_err(|_| Error::value("bind-address", text, "must be an IP address"))
 }
 
 fn port(flags: &Args<'_>) -> Result<u16, Error> {
@@ -204,7 +204,7 @@ fn url(flags: &Args<'_>, flag: &'static str) -> Result<Option<String>, Error> {
         Some(text) if text.starts_with("https://") && text.len() > "https://".len() => {
             Ok(Some(text.trim_end_matches('/').to_owned()))
         }
-        Some(text) => Err(Error::value(flag, text, "is not an https:// URL")),
+        Some(text) => Err(Error::value(flag, text, "must be an https:// URL")),
     }
 }
 
@@ -231,7 +231,7 @@ fn tls(flags: &Args<'_>, root: Option<&Path>) -> Result<Tls, Error> {
             return Err(Error::value(
                 "tls-min-version",
                 other,
-                "is not VersionTLS12 or VersionTLS13",
+                "must be VersionTLS12 or VersionTLS13",
             ));
         }
     };
@@ -260,7 +260,7 @@ fn sni_certificates(flags: &Args<'_>) -> Result<Vec<(PathBuf, PathBuf, Vec<Strin
         .map(|text| {
             let (cert_and_key, names) = text.split_once(':').unwrap_or((text, ""));
             let (cert, key) = cert_and_key.split_once(',').ok_or_else(|| {
-                Error::value("tls-sni-cert-key", text, "is not cert,key or cert,key:names")
+                Error::value("tls-sni-cert-key", text, "must be cert,key or cert,key:names")
             })?;
             let names = names.split(',').filter(|n| !n.is_empty()).map(str::to_owned).collect();
             Ok((cert.into(), key.into(), names))
@@ -373,7 +373,7 @@ fn json_logs(flags: &Args<'_>) -> Result<bool, Error> {
     match flags.non_empty("logging-format") {
         None | Some("text") => Ok(false),
         Some("json") => Ok(true),
-        Some(other) => Err(Error::value("logging-format", other, "is not text or json")),
+        Some(other) => Err(Error::value("logging-format", other, "must be text or json")),
     }
 }
 
@@ -463,7 +463,7 @@ fn prefix(flags: &Args<'_>) -> Result<String, Error> {
     let prefix = format!("/{}", text.trim_matches('/'));
     let invalid = |message: &str| Err(Error::value(flag, text, message));
     if prefix.split('/').skip(1).any(|part| matches!(part, "" | "." | "..")) {
-        return invalid("is not a path such as /registry");
+        return invalid("must be a path such as /registry");
     }
     if prefix.len() > PREFIX_BYTES_MAX || prefix.chars().any(char::is_control) {
         return invalid("is too long or contains control characters");
@@ -568,7 +568,7 @@ mod tests {
             "--etcd-servers=what: is not a valid store; use embedded, sqlite://<file>, \
              postgres://... or https://<etcd>",
         );
-        check(&["--etcd-prefix=/a//b"], "--etcd-prefix=/a//b: is not a path such as /registry");
+        check(&["--etcd-prefix=/a//b"], "--etcd-prefix=/a//b: must be a path such as /registry");
         check(
             &["--etcd-servers=postgres://u:secret@a,b/kine?sslmode=disable", "--root-directory="],
             r#"Postgres("postgres://u@a,b/kine?sslmode=disable") 6443 ["admin", "workspace-types"]"#,
@@ -624,7 +624,7 @@ mod tests {
         );
         check(
             &["--accept-unenforced=quota,what"],
-            "--accept-unenforced=what: is not admission, quota or audit",
+            "--accept-unenforced=what: must be admission or quota",
         );
         check(
             &["--audit-policy-file=/p"],
@@ -657,7 +657,7 @@ mod tests {
         );
         check(
             &["--outbound-allowed-networks=10.0.0.0/8,10.1.2.3"],
-            "--outbound-allowed-networks=10.1.2.3: is not a network such as 10.0.0.0/8 or fd00::/8",
+            "--outbound-allowed-networks=10.1.2.3: must be a network such as 10.0.0.0/8 or fd00::/8",
         );
         check(&["--tls-cert-file=x"], "--tls-cert-file=x: needs --tls-private-key-file too");
     }

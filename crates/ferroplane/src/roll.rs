@@ -38,12 +38,12 @@ pub fn command() -> Command {
              running; 5 manual intervention is needed, after which `roll` resumes.")
         .arg(text("state-directory", "DIR", "The front's state directory").required(true).value_parser(value_parser!(PathBuf)))
         .arg(text("to", "BINARY", "The binary to run in the new slot [default: same as the last roll, or this binary]").value_parser(value_parser!(PathBuf)))
-        .arg(text("kind", "KIND", "The kind of server that --to refers to [default: ferroplane]").value_parser(["ferroplane", "kcp"]))
+        .arg(text("kind", "KIND", "The kind of server that --to refers to [default: ferroplane with --to, otherwise same as the last roll]").value_parser(["ferroplane", "kcp"]))
         .arg(text("store", "STORE", "The store shared by all slots, in the format of `start --etcd-servers`. Required \
              for the first roll"))
         .arg(text("store-password-file", "FILE", "A file containing the PostgreSQL password, which keeps it out of the process list \
              [default: same as the last roll]").value_parser(value_parser!(PathBuf)))
-        .arg(text("public-url", "URL", "The URL that clients use to reach the front [default: https://<the front's address>]"))
+        .arg(text("public-url", "URL", "The URL that clients use to reach the front [default: same as the last roll, or the front's address]"))
         .arg(switch("with-outage", "Stop the old slot before starting the new one. Use this if their storage formats \
              are incompatible"))
         .arg(
@@ -122,7 +122,7 @@ fn prepare(cx: &context::Context, request: &Request) -> Result<(File, Journal), 
 
 fn report_outcome(events: &Events, outcome: Outcome) -> u8 {
     let (name, code, text) = match outcome {
-        Outcome::Done { slot } => ("done", 0, format!("slot {slot} serves")),
+        Outcome::Done { slot } => ("done", 0, format!("slot {slot} is live")),
         Outcome::RolledBack { reason } => ("rolled-back", EXIT_ROLLED_BACK, reason),
         Outcome::NeedsOperator { reason } => (
             "hand",
@@ -150,7 +150,7 @@ fn parse_args(args: &ArgMatches) -> Result<(Request, Settings, PathBuf)> {
         let parsed = |value: String| {
             duration::parse_non_negative(&value)
                 .filter(|timeout| *timeout > Duration::ZERO)
-                .with_context(|| format!("--{flag}={value}: is not a duration"))
+                .with_context(|| format!("--{flag}={value}: must be a duration"))
         };
         text(flag).map(parsed).transpose()
     };

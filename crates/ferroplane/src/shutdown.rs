@@ -48,7 +48,7 @@ impl RunningServer {
     /// Waits until an essential component stops, and returns a description of the failure.
     pub async fn wait_for_failure(&mut self) -> String {
         tokio::select! {
-            why = self.store.stopped() => format!("the store has stopped: {why}"),
+            reason = self.store.stopped() => format!("the store has stopped: {reason}"),
             _ = &mut self.pump => "the task that watches the store has stopped".into(),
             () = self.serving.stopped() => "the listener has stopped".into(),
             () = self.leadership.wait_for_exit() => "the controllers have stopped".into(),
@@ -57,10 +57,10 @@ impl RunningServer {
 
     /// Shuts down after a fatal error, without draining. The supervisor restarts the process, which
     /// restores service sooner than a graceful shutdown would.
-    pub async fn abort(self, why: String) -> anyhow::Error {
+    pub async fn abort(self, reason: String) -> anyhow::Error {
         let _ = timeout(CLOSE_MAX, self.store.close()).await;
         flush(self.auditor).await;
-        anyhow::Error::msg(why)
+        anyhow::Error::msg(reason)
     }
 
     /// Shuts down gracefully: reports not ready, stops accepting requests, drains connections and

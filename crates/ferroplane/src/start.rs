@@ -21,7 +21,7 @@ use fp_keyspace::Layout;
 use fp_net::{BindOptions, CertAndKey, Listener, Tls, TlsOptions};
 use fp_object::json::STACK_BYTES;
 use fp_registry::store::StoreBackend;
-use fp_roll::process::{EXPECT_DATA, MAX_CONNECTIONS};
+use fp_roll::process::{CONNECTIONS_MAX_ENV, EXPECT_DATA_ENV};
 use fp_store::Store;
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning};
@@ -66,8 +66,8 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
         None => None,
     };
     let (runtime, background) = (threads::for_requests()?, threads::for_controllers()?);
-    // Loading the store's objects needs a known stack size, but the main thread's depends on
-    // `ulimit -s`.
+    // Use a new thread, because loading objects needs a known stack size. The main thread's stack
+    // depends on `ulimit -s`.
     let main =
         || runtime.block_on(serve(options, root.as_ref(), background.handle(), &mut progress));
     let result = std::thread::scope(|scope| {
@@ -90,7 +90,7 @@ async fn serve(
 ) -> Result<()> {
     let host = address::external_host(options);
     let cert = serving_cert(options, &host)?;
-    let account_keys =
+    let service_account_keys =
         keys::service_account_keys(root.map(RootDir::path), &options.service_account_keys)?;
     let tls = tls_options(options, &cert)?;
     let tls = Arc::new(Tls::new(&tls).with_context(|| tls_error_context(options))?);
@@ -135,11 +135,11 @@ async fn serve(
         authenticator: authenticator(options, accounts.as_ref())?,
         health: health(&backend, &ready),
         version: version::document(),
-        openid: issuer::documents(&account_keys, &urls.external_address),
+        openid: issuer::documents(&service_account_keys, &urls.external_address),
         started: fp_go::time::now(),
         external_address: urls.external_address.clone(),
         goaway_chance: options.goaway_chance,
-        stays_ready: options.shutdown.leaves_idle_connections(),
+        ready_during_shutdown: options.shutdown.leaves_idle_connections(),
     });
     metrics::register(SHARD, backend.clone(), indexes.clone())?;
     let usage_log = background.spawn(metrics::log_expensive_workspaces(surface.clone()));
@@ -154,7 +154,8 @@ async fn serve(
     let leadership = start_leadership(options, &leader_tasks, &informer);
     progress.step(match &leadership {
         Leadership::Elected { .. } => "Serving; leader election started",
-        Leadership::Always(_) | Leadership::Never => "Serving; controllers started",
+        Leadership::Never => "Serving; controllers disabled",
+        Leadership::Always(_) => "Serving; controllers started",
     });
 
     let uses_election = leadership.uses_election();
@@ -163,7 +164,7 @@ async fn serve(
     let mut stop = stop_signals()?;
     let bootstrapping = pin!(ensure_bootstrapped(&leader_tasks, uses_election));
     tokio::select! {
-        outcome = log_if_slow(bootstrapping) => {
+        outcome = flush_logs_if_slow(bootstrapping) => {
             if let Err(error) = outcome {
                 running.shut_down(ShutdownOptions::default()).await;
                 return Err(error);
@@ -178,9 +179,9 @@ async fn serve(
     }
     ready.store(true, Ordering::Release);
     progress.step("Root and system workspaces bootstrapped");
-    // This is the last step that can fail. Logs stay buffered until it is done, so that a failure
-    // only prints its error.
-    if let Err(error) = report_port(root, options, bound) {
+    // This is the last step that can abort the start. Logs stay buffered until it is done, so that
+    // a failure only prints its error.
+    if let Err(error) = report_port_and_identity(root, options, bound) {
         running.shut_down(ShutdownOptions::default()).await;
         return Err(error);
     }
@@ -200,8 +201,8 @@ async fn serve(
 }
 
 fn listen(options: &Options) -> Result<Listener> {
-    let connections_max = std::env::var(MAX_CONNECTIONS).ok().map(|n| n.parse()).transpose();
-    let connections_max = connections_max.context(MAX_CONNECTIONS)?;
+    let connections_max = std::env::var(CONNECTIONS_MAX_ENV).ok().map(|n| n.parse()).transpose();
+    let connections_max = connections_max.context(CONNECTIONS_MAX_ENV)?;
     let bind = BindOptions { connections_max, ..BindOptions::default() };
     Ok(Listener::bind(SocketAddr::new(options.bind, options.port), bind)?)
 }
@@ -219,7 +220,7 @@ async fn load(
         informer.clone(),
         Layout::new(&options.prefix, fp_builtin::resources().iter().cloned()),
     ));
-    let pump = log_if_slow(pin!(backend.load())).await.context("read the store")?;
+    let pump = flush_logs_if_slow(pin!(backend.load())).await.context("read the store")?;
     check_store_not_lost(&informer)?;
     unenforced::check(&informer, &options.accept_unenforced)?;
     Ok((backend, indexes, tokio::spawn(pump.run())))
@@ -254,14 +255,14 @@ fn check_store_not_lost(informer: &Informer) -> Result<()> {
     let has_data =
         || informer.tables().iter().any(|t| informer.visit(t, None, 1, |_| {}).is_some());
     ensure!(
-        std::env::var_os(EXPECT_DATA).is_none() || has_data(),
+        std::env::var_os(EXPECT_DATA_ENV).is_none() || has_data(),
         "the store is empty, but earlier slots have used it: restore a backup with `ferroplane store restore`"
     );
     Ok(())
 }
 
 /// Runs a startup step. If it is slow, prints the buffered logs.
-async fn log_if_slow<F: Future>(mut step: Pin<&mut F>) -> F::Output {
+async fn flush_logs_if_slow<F: Future>(mut step: Pin<&mut F>) -> F::Output {
     match tokio::time::timeout(LOG_BUFFERING_MAX, step.as_mut()).await {
         Ok(outcome) => outcome,
         Err(_) => {
@@ -294,7 +295,7 @@ fn authenticator(options: &Options, accounts: Option<&Accounts>) -> Result<Arc<d
     Ok(Arc::new(Chain { authenticators, anonymous: options.anonymous }))
 }
 
-fn serving_cert(options: &Options, host: &str) -> Result<keys::CertAndKey> {
+fn serving_cert(options: &Options, host: &str) -> Result<keys::ServingCert> {
     Ok(match &options.tls.cert_and_key {
         Some((certificate, key)) => keys::read_cert_and_key(certificate, key)?,
         None => keys::load_or_create_serving_cert(
@@ -322,8 +323,8 @@ fn tls_error_context(options: &Options) -> String {
     }
 }
 
-fn tls_options(options: &Options, cert: &keys::CertAndKey) -> Result<TlsOptions> {
-    let pem = |cert: &keys::CertAndKey| CertAndKey {
+fn tls_options(options: &Options, cert: &keys::ServingCert) -> Result<TlsOptions> {
+    let pem = |cert: &keys::ServingCert| CertAndKey {
         chain: cert.certificate.clone(),
         key: cert.key.clone(),
     };
@@ -346,7 +347,7 @@ fn tls_options(options: &Options, cert: &keys::CertAndKey) -> Result<TlsOptions>
 
 /// Returns the CA bundle to publish in namespaces: `--root-ca-file`, or else the serving
 /// certificate chain.
-fn root_ca(options: &Options, cert: &keys::CertAndKey) -> Result<String> {
+fn root_ca(options: &Options, cert: &keys::ServingCert) -> Result<String> {
     let pem = match &options.root_ca {
         Some(path) => {
             std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?
@@ -402,7 +403,7 @@ fn controllers(
     root_ca_pem: String,
     background: Handle,
 ) -> StartControllers {
-    let (informer, tiers) = (informer.clone(), indexes.tiers.clone());
+    let (informer, resolver) = (informer.clone(), indexes.resolver.clone());
     let (types, paths) = (indexes.type_lookup(), indexes.paths.clone());
     let config = fp_controllers::context::Config {
         shard_name: SHARD.into(),
@@ -415,7 +416,7 @@ fn controllers(
         let context = Arc::new(ControllerContext {
             informer: informer.clone(),
             paths: paths.clone(),
-            tiers: tiers.clone(),
+            resolver: resolver.clone(),
             client,
             types: types.clone(),
             outlines: Default::default(),
@@ -445,7 +446,11 @@ fn bootstrap_config(options: &Options, urls: &Urls) -> fp_kcp::bootstrap::Config
 /// With `--experimental-bind-free-port`, prints the port and writes it to the file `port` in the
 /// root directory. With leader election, also writes the file `identity`, which lets a roll release
 /// the Lease if this process dies.
-fn report_port(root: Option<&RootDir>, options: &Options, bound: SocketAddr) -> Result<()> {
+fn report_port_and_identity(
+    root: Option<&RootDir>,
+    options: &Options,
+    bound: SocketAddr,
+) -> Result<()> {
     if options.port != 0 {
         return Ok(());
     }

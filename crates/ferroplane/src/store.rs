@@ -77,7 +77,7 @@ async fn serve(options: &Options) -> Result<()> {
     let _ = std::io::Write::write_all(&mut std::io::stdout().lock(), line.as_bytes());
     tokio::select! {
         _ = stop.recv() => {}
-        why = store.stopped() => bail!("the store has stopped: {why}"),
+        reason = store.stopped() => bail!("the store has stopped: {reason}"),
         () = serving.stopped() => bail!("the listener has stopped"),
     }
     info!("stopping");

@@ -31,7 +31,7 @@ pub fn command() -> Command {
 pub fn run(args: &ArgMatches) -> Result<()> {
     let dir =
         args.get_one::<PathBuf>("state-directory").context("--state-directory is required")?;
-    let dir = std::path::absolute(dir).context("make a path absolute")?;
+    let dir = std::path::absolute(dir).context("cannot resolve the absolute path")?;
     let exec = std::env::current_exe().context("cannot find the path of this binary")?;
     let settings = Settings {
         exec: exec.clone(),

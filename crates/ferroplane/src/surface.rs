@@ -51,7 +51,7 @@ pub fn wire(
         types: indexes.type_lookup(),
         exports: indexes.exports.clone(),
         rbac: indexes.rbac.clone(),
-        tiers: indexes.tiers.clone(),
+        resolver: indexes.resolver.clone(),
         namespace: read_namespace(ObjectReader(informer)),
         authorizer: authorizer.clone(),
         pool: pool.clone(),
@@ -61,7 +61,7 @@ pub fn wire(
     plugins.push(Arc::new(RbacEscalation { authorizer: authorizer.clone(), role_rules }));
     Arc::new(Surface {
         directory: indexes.paths.clone(),
-        resolver: indexes.tiers.clone(),
+        resolver: indexes.resolver.clone(),
         authorizer,
         admission: Chain(plugins),
         backend,

@@ -69,7 +69,7 @@ fn spawn_io_watchdog(runtime: &Runtime, n_parked: Arc<AtomicUsize>) -> Result<()
             runtime.spawn(async {});
         }
     };
-    thread::Builder::new().name("attend".into()).spawn(watchdog).context("start threads")?;
+    thread::Builder::new().name("io-watchdog".into()).spawn(watchdog).context("start threads")?;
     Ok(())
 }
 

@@ -65,7 +65,7 @@ pub struct UnenforcedError {
 pub fn accepted(args: &Args<'_>) -> Result<Vec<Feature>, flags::Error> {
     let feature = |name: &String| {
         let found = FEATURES.iter().find(|(_, known)| known == name).map(|(feature, _)| *feature);
-        found.ok_or_else(|| flags::Error::value(FLAG, name, "is not admission, quota or audit"))
+        found.ok_or_else(|| flags::Error::value(FLAG, name, "must be admission or quota"))
     };
     args.list(FLAG).unwrap_or_default().iter().map(feature).collect()
 }

@@ -10,16 +10,18 @@ const SPECIAL_BYTES: [u8; 12] =
 
 /// Applies one random mutation, which may splice in bytes from `other`.
 pub fn mutate(bytes: &mut Vec<u8>, other: &[u8], words: &[&str], rng: &mut Rng) {
-    let at = rng.usize(..=bytes.len());
+    let offset = rng.usize(..=bytes.len());
     let part = random_range(bytes.len(), rng);
     match rng.u8(..11) {
-        0 => bytes.truncate(at),
+        0 => bytes.truncate(offset),
         1 => drop(bytes.drain(part)),
         2 if !part.is_empty() => bytes[part.start] ^= 1 << rng.u8(..8),
         3 if !part.is_empty() => bytes[part.start] = rng.u8(..),
         4 if !part.is_empty() => bytes[part.start] = bytes[part.start].wrapping_add(1),
-        5 => bytes.insert(at, *rng.choice(&SPECIAL_BYTES).unwrap_or(&0)),
-        6 => drop(bytes.splice(at..at, other[random_range(other.len(), rng)].iter().copied())),
+        5 => bytes.insert(offset, *rng.choice(&SPECIAL_BYTES).unwrap_or(&0)),
+        6 => drop(
+            bytes.splice(offset..offset, other[random_range(other.len(), rng)].iter().copied()),
+        ),
         7 => drop(bytes.splice(part, other[random_range(other.len(), rng)].iter().copied())),
         8 => {
             let copies = bytes[part.clone()].repeat(repeat_count(part.len(), rng));
@@ -28,7 +30,7 @@ pub fn mutate(bytes: &mut Vec<u8>, other: &[u8], words: &[&str], rng: &mut Rng) 
         9 => drop(bytes.splice(part, rng.choice(&BOUNDARY_NUMBERS).unwrap_or(&"0").bytes())),
         _ => {
             if let Some(word) = rng.choice(words) {
-                bytes.splice(at..at, word.bytes());
+                bytes.splice(offset..offset, word.bytes());
             }
         }
     }

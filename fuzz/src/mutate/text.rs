@@ -14,12 +14,14 @@ pub fn mutate(text: &str, other: &str, words: &[&str], n: usize, rng: &mut Rng) 
     let mut tokens = tokenize(text);
     let other = tokenize(other);
     for _ in 0..n {
-        let at = rng.usize(..=tokens.len());
+        let index = rng.usize(..=tokens.len());
         let part = random_range(tokens.len(), rng);
         match rng.u8(..11) {
-            0 => tokens.truncate(at),
+            0 => tokens.truncate(index),
             1 => drop(tokens.drain(part)),
-            2 => drop(tokens.splice(at..at, other[random_range(other.len(), rng)].iter().copied())),
+            2 => drop(
+                tokens.splice(index..index, other[random_range(other.len(), rng)].iter().copied()),
+            ),
             3 => drop(tokens.splice(part, other[random_range(other.len(), rng)].iter().copied())),
             4 => {
                 let size = tokens[part.clone()].iter().map(|token| token.len()).sum();
@@ -27,14 +29,14 @@ pub fn mutate(text: &str, other: &str, words: &[&str], n: usize, rng: &mut Rng) 
                 tokens.splice(part, copies);
             }
             5 if !part.is_empty() => tokens.swap(part.start, part.end - 1),
-            6 => tokens.insert(at, rng.choice(BOUNDARY_NUMBERS).unwrap_or("0")),
-            7 => tokens.insert(at, rng.choice(SPECIAL_CHARS).unwrap_or("\0")),
+            6 => tokens.insert(index, rng.choice(BOUNDARY_NUMBERS).unwrap_or("0")),
+            7 => tokens.insert(index, rng.choice(SPECIAL_CHARS).unwrap_or("\0")),
             8 if !part.is_empty() => {
                 tokens[part.start] = rng.choice(BOUNDARY_NUMBERS).unwrap_or("0")
             }
             _ => {
                 if let Some(word) = rng.choice(words) {
-                    tokens.insert(at, word);
+                    tokens.insert(index, word);
                 }
             }
         }

@@ -51,12 +51,12 @@ fn random_node_mut<'v>(value: &'v mut Value, rng: &mut Rng) -> &'v mut Value {
     if n == 0 {
         return value;
     }
-    let at = rng.usize(..n);
+    let index = rng.usize(..n);
     match value {
         Value::Object(map) => {
-            random_node_mut(map.values_mut().nth(at).expect("the index is in bounds"), rng)
+            random_node_mut(map.values_mut().nth(index).expect("the index is in bounds"), rng)
         }
-        Value::Array(items) => random_node_mut(&mut items[at], rng),
+        Value::Array(items) => random_node_mut(&mut items[index], rng),
         leaf => leaf,
     }
 }
@@ -137,12 +137,12 @@ fn mutate_object(map: &mut Object, other: &Value, words: &[&str], rng: &mut Rng)
 }
 
 fn mutate_array(items: &mut Vec<Value>, other: &Value, rng: &mut Rng) {
-    let at = rng.usize(..=items.len());
-    let here = at.min(items.len().saturating_sub(1));
+    let index = rng.usize(..=items.len());
+    let here = index.min(items.len().saturating_sub(1));
     match rng.u8(..4) {
-        0 => items.truncate(at),
+        0 => items.truncate(index),
         1 if !items.is_empty() => items.swap(0, here),
-        2 if !items.is_empty() => items.insert(at, items[here].clone()),
-        _ => items.insert(at, random_node(other, rng).clone()),
+        2 if !items.is_empty() => items.insert(index, items[here].clone()),
+        _ => items.insert(index, random_node(other, rng).clone()),
     }
 }

@@ -117,9 +117,9 @@ pub const CEL: FuzzTarget = FuzzTarget {
     check: |input| {
         let text = std::str::from_utf8(input).expect("the mutator keeps text UTF-8");
         let variables = VARIABLES.map(|(name, ty)| Variable { name, ty });
-        let effort = CompileBudget::default();
+        let budget = CompileBudget::default();
         let library = Library::json_patch();
-        let env = Env { library, variables: &variables, root: None, budget: &effort };
+        let env = Env { library, variables: &variables, root: None, budget: &budget };
         let Ok(program) = Program::compile(text, &env) else { return };
         let values = VARIABLES.map(|(name, _)| read_any(&VALUES[name]));
         let evaluate = || {

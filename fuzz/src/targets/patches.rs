@@ -68,7 +68,7 @@ fn parse_input(bytes: &[u8]) -> Option<(Object, Vec<u8>, Object)> {
 fn assert_round_trips(object: &Object) {
     let depth = json::depth(&Value::Object(object.clone()));
     let bytes = json::to_vec(object);
-    assert!(depth > json::MAX_DEPTH || json::decode_stored(&bytes).as_ref() == Ok(object));
+    assert!(depth > json::DEPTH_MAX || json::decode_stored(&bytes).as_ref() == Ok(object));
 }
 
 pub const JSON_PATCH: FuzzTarget = FuzzTarget {

@@ -244,12 +244,12 @@ pub const FORMATS: FuzzTarget = FuzzTarget {
             let _ = (time::format(at), time::format_micro(at));
         }
         let checks = [
-            names::is_dns1123_label,
-            names::is_dns1123_subdomain,
-            names::is_dns1035_label,
-            names::is_qualified_name,
-            names::is_label_value,
-            names::is_config_map_key,
+            names::dns1123_label_errors,
+            names::dns1123_subdomain_errors,
+            names::dns1035_label_errors,
+            names::qualified_name_errors,
+            names::label_value_errors,
+            names::config_map_key_errors,
         ];
         for check in checks {
             let _ = check(text);

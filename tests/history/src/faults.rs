@@ -83,7 +83,7 @@ impl FaultKind {
     pub fn requirement(self) -> Requirement {
         match self {
             Self::LostReply => Requirement::Proxy,
-            Self::Crash => Requirement::Cluster,
+            Self::Crash => Requirement::DedicatedPostgres,
             _ => Requirement::Nothing,
         }
     }
@@ -108,15 +108,16 @@ pub async fn inject(
         FaultKind::Reopen => reopen(site, servers, rng).await,
         FaultKind::PowerCut => power_cut(site, servers, rng).await,
         FaultKind::DiskFull => {
-            let full = |full| site.disk.lock().as_ref().map(|disk| disk.set_full(full));
-            full(true).context("this fault needs a simulated disk")?;
+            let set_full = |full| site.disk.lock().as_ref().map(|disk| disk.set_full(full));
+            set_full(true).context("this fault needs a simulated disk")?;
             sleep(Duration::from_millis(rng.between(50, 400))).await;
-            full(false);
+            set_full(false);
             Ok(())
         }
         FaultKind::SyncFails => {
-            let fails = |fails| site.disk.lock().as_ref().map(|disk| disk.set_sync_fails(fails));
-            fails(true).context("this fault needs a simulated disk")?;
+            let set_sync_fails =
+                |fails| site.disk.lock().as_ref().map(|disk| disk.set_sync_fails(fails));
+            set_sync_fails(true).context("this fault needs a simulated disk")?;
             sleep(Duration::from_millis(rng.between(20, 100))).await;
             // As in a power failure, the writes covered by a failed sync may be lost.
             power_cut(site, servers, rng).await
@@ -175,6 +176,7 @@ async fn inject_into_etcd(
     }
     servers.recorder.mark("ready");
     if fault == FaultKind::Kill {
+        // etcd renews all leases when it becomes the leader.
         servers.recorder.mark("renewed");
     }
     Ok(())

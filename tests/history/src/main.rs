@@ -56,8 +56,8 @@ async fn command(args: &[String]) -> Result<bool> {
 }
 
 fn value<'a>(args: &'a [String], name: &str) -> Option<&'a str> {
-    let at = args.iter().position(|arg| arg == name)?;
-    args.get(at + 1).map(String::as_str)
+    let index = args.iter().position(|arg| arg == name)?;
+    args.get(index + 1).map(String::as_str)
 }
 
 fn number(args: &[String], name: &str) -> Result<Option<u64>> {

@@ -76,7 +76,7 @@ pub enum Requirement {
     /// A proxy in front of PostgreSQL.
     Proxy,
     /// A dedicated PostgreSQL server.
-    Cluster,
+    DedicatedPostgres,
 }
 
 impl Site {
@@ -119,7 +119,7 @@ impl Site {
                 site.etcd = Some(etcd);
             }
             Backend::Postgres => {
-                let mut url = if requirement == Requirement::Cluster {
+                let mut url = if requirement == Requirement::DedicatedPostgres {
                     let cluster = tokio::task::spawn_blocking(|| Cluster::start(&[])).await?;
                     site.cluster.insert(Arc::new(cluster)).fresh_database()
                 } else {

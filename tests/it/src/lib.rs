@@ -19,7 +19,7 @@ use test_servers::{etcd, free_port, postgres};
 /// The default timeout for anything that a test waits for.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the path of the binary under test. `make test` builds it and sets `FERROPLANE`.
+/// Returns the path of the binary under test. `make integration` builds it and sets `FERROPLANE`.
 pub fn binary() -> PathBuf {
     path_from_env("FERROPLANE", "")
 }
@@ -196,7 +196,9 @@ impl Server {
             if let Ok(port) = std::fs::read_to_string(self.root.join("port")) {
                 self.url = format!("https://127.0.0.1:{}", port.trim());
             }
-            if !self.url.is_empty() && self.get("/readyz").is_ok_and(|a| a.code == 200) {
+            if !self.url.is_empty()
+                && self.get_anonymous("/readyz").is_ok_and(|response| response.code == 200)
+            {
                 return Ok(());
             }
             if Instant::now() > deadline {
@@ -241,7 +243,7 @@ impl Server {
     }
 
     /// Sends a GET request without credentials.
-    pub fn get(&self, path: &str) -> Result<Response> {
+    pub fn get_anonymous(&self, path: &str) -> Result<Response> {
         self.request("GET", path, None, &[], b"")
     }
 
@@ -380,12 +382,12 @@ impl Server {
     }
 
     /// Sends SIGTERM without waiting.
-    pub fn terminate(&self) {
+    pub fn send_sigterm(&self) {
         self.signal(rustix::process::Signal::TERM);
     }
 
     /// Closes the harness's connections and waits for the server to exit. Returns the exit code, or
-    /// `None` on timeout.
+    /// `None` on timeout or if a signal killed it.
     pub fn wait(&mut self) -> Option<i32> {
         self.agent = agent();
         let started = Instant::now();

@@ -128,12 +128,13 @@ impl Server {
             |file: &str| std::fs::read_to_string(format!("/proc/{}/{file}", self.pid()));
         let maps = read_proc("smaps").expect("the server is running");
         let hex = |text: &str| u64::from_str_radix(text.trim_start_matches("0x"), 16).ok();
-        let mut stacks: Vec<(u64, u64, u64)> = Vec::new();
+        let mut mappings: Vec<(u64, u64, u64)> = Vec::new();
         for line in maps.lines() {
             let range = line.split(' ').next().and_then(|r| r.split_once('-'));
             if let Some((from, to)) = range.and_then(|(a, b)| Some((hex(a)?, hex(b)?))) {
-                stacks.push((from, to, 0));
-            } else if let (Some(size), Some(last)) = (line.strip_prefix("Rss:"), stacks.last_mut())
+                mappings.push((from, to, 0));
+            } else if let (Some(size), Some(last)) =
+                (line.strip_prefix("Rss:"), mappings.last_mut())
             {
                 last.2 = size.trim().trim_end_matches(" kB").parse().unwrap_or(0);
             }
@@ -146,7 +147,7 @@ impl Server {
             // pointer and the program counter.
             hex(text.split_ascii_whitespace().nth(7)?)
         });
-        let mapping_at = |at: u64| stacks.iter().find(|(from, to, _)| (*from..*to).contains(&at));
+        let mapping_at = |at: u64| mappings.iter().find(|(from, to, _)| (*from..*to).contains(&at));
         pointers.filter_map(|at| mapping_at(at).map(|(_, _, size)| *size)).max().unwrap_or(0)
     }
 
@@ -173,7 +174,7 @@ impl Cost {
     /// Budgets assume a release build on a fast, idle machine, so this allows 10 times the CPU time
     /// (60 times in a debug build) and 3 times the memory. That is still tight enough to catch
     /// quadratic behaviour.
-    pub fn assert_below(self, what: &str, cpu_ms: u64, peak_mib: u64) {
+    pub fn assert_within_slack(self, what: &str, cpu_ms: u64, peak_mib: u64) {
         let debug = crate::binary().components().any(|c| c.as_os_str() == "debug");
         let slack = if debug { 60 } else { 10 };
         println!("{what}: {} us CPU, peak memory +{} KiB", self.cpu_us, self.peak_kib);
@@ -185,7 +186,7 @@ impl Cost {
         assert!(self.peak_kib <= peak_kib, "{what}: {self:?}, the budget is {peak_mib} MiB");
     }
 
-    /// Asserts that memory grew by at most `peak_mib`, regardless of the build profile.
+    /// Asserts that memory grew by at most `peak_mib`, without any slack.
     pub fn assert_peak(self, what: &str, peak_mib: u64) {
         println!("{what}: peak memory +{} KiB", self.peak_kib);
         assert!(self.peak_kib <= peak_mib * 1024, "{what}: {self:?}, the budget is {peak_mib} MiB");

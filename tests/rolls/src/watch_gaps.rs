@@ -30,9 +30,9 @@ impl WatchGaps {
     pub async fn on_response<E: ToString>(&self, status: Result<StatusCode, E>) {
         let error = match status {
             Ok(status) if status.is_success() => {
-                let at = self.ended.swap(0, Ordering::Relaxed);
-                if at != 0 {
-                    let gap = Record::Gap { at, us: now() - at, informer: self.informer };
+                let ended = self.ended.swap(0, Ordering::Relaxed);
+                if ended != 0 {
+                    let gap = Record::Gap { at: ended, us: now() - ended, informer: self.informer };
                     let _ = self.records.send(gap).await;
                 }
                 return;

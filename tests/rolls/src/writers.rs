@@ -151,10 +151,10 @@ where
 {
     let mut requests = Vec::new();
     while !*stop.borrow() {
-        let at = now();
+        let started = now();
         let sent = tokio::time::timeout(TIMEOUT, send()).await.unwrap_or_else(|e| Err(e.into()));
         let error = sent.err().map(|error| format!("{error:#}")).unwrap_or_default();
-        requests.push(Request { at, us: now() - at, error, ..Request::default() });
+        requests.push(Request { at: started, us: now() - started, error, ..Request::default() });
         tokio::time::sleep(pause).await;
     }
     requests

@@ -5,15 +5,15 @@
 set -u
 limit_secs=${LIMIT_SECS:-180}
 # These tests set feature gates in their own process, which has no effect on our server.
-elsewhere="TestCBORStorageEnablement TestCBORServingEnablement TestFieldSelectorDropFields
+unsupported="TestCBORStorageEnablement TestCBORServingEnablement TestFieldSelectorDropFields
 TestFieldSelectorDisablement TestRatchetingDropFields"
 mkdir -p "$OUT"
 
-free_port() { # A port that is free now.
+free_port() { # Prints a currently unused port.
   python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'
 }
 
-stop() { # Ends the servers that this script has started.
+stop() { # Stops the servers that this script started.
   for id in ${server:-} ${store:-}; do kill "$id" 2>/dev/null; wait "$id" 2>/dev/null; done
   rm -rf "${root:-}"
 }
@@ -35,7 +35,7 @@ if [ -z "${KUBECONFIG:-}" ]; then
   tries=0
   until curl -skf "https://127.0.0.1:$port/readyz" >/dev/null; do
     tries=$((tries + 1))
-    [ $tries -lt 300 ] || { echo "the server does not start: $OUT/server.log"; exit 1; }
+    [ $tries -lt 300 ] || { echo "the server did not start; see $OUT/server.log"; exit 1; }
     sleep 0.1
   done
 fi
@@ -44,11 +44,11 @@ passed=0 failed=0 skipped=0
 for package in integration conversion; do
   binary=$SUITE/$package.test
   case $package in
-    integration) folder=$SUITE/test/integration ;;
-    *) folder=$SUITE/test/integration/$package ;;
+    integration) dir=$SUITE/test/integration ;;
+    *) dir=$SUITE/test/integration/$package ;;
   esac
   for name in $("$binary" -test.list "${ONLY:-.}" | grep '^Test'); do
-    case " $(echo $elsewhere) " in
+    case " $(echo $unsupported) " in
       *" $name "*)
         skipped=$((skipped + 1))
         echo "SKIP $name"
@@ -56,7 +56,7 @@ for package in integration conversion; do
         ;;
     esac
     log=$OUT/$name.log
-    if (cd "$folder" && timeout $((limit_secs + 10)) "$binary" -test.v -test.run "^$name\$" \
+    if (cd "$dir" && timeout $((limit_secs + 10)) "$binary" -test.v -test.run "^$name\$" \
       -test.timeout "${limit_secs}s" >"$log" 2>&1); then
       passed=$((passed + 1))
       echo "PASS $name"

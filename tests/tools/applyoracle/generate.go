@@ -16,21 +16,21 @@ func (h *history) config(s *step) map[string]any {
 	key := s.Manager + s.Version + s.Sub
 	config := h.applied[key]
 	switch {
-	case config == nil || h.pick(5):
-		config = h.fresh(s.Version, s.Sub)
-	case h.pick(4):
+	case config == nil || h.oneIn(5):
+		config = h.newObject(s.Version, s.Sub)
+	case h.oneIn(4):
 		config = copyOf(config)
 	default:
-		config = h.mutated(copyOf(config), s.Version)
+		config = h.mutate(copyOf(config), s.Version)
 	}
 	h.applied[key] = copyOf(config)
-	if h.pick(40) {
-		h.spoil(config, s.Version)
+	if h.oneIn(40) {
+		h.makeInvalid(config, s.Version)
 	}
-	if h.pick(60) {
+	if h.oneIn(60) {
 		unstructured.SetNestedSlice(config, []any{}, "metadata", "managedFields")
 	}
-	if h.pick(80) {
+	if h.oneIn(80) {
 		config["kind"] = "Other"
 	}
 	return config
@@ -39,36 +39,36 @@ func (h *history) config(s *step) map[string]any {
 // update returns a modified copy of the live object, with or without its managed fields.
 func (h *history) update(s *step) map[string]any {
 	if h.live == nil {
-		return h.fresh(s.Version, "")
+		return h.newObject(s.Version, "")
 	}
-	next := h.mutated(copyOf(s.Live), s.Version)
+	next := h.mutate(copyOf(s.Live), s.Version)
 	switch h.random.Intn(12) {
 	case 0:
 		unstructured.RemoveNestedField(next, "metadata", "managedFields")
 	case 1:
-		if h.pick(4) {
+		if h.oneIn(4) {
 			unstructured.SetNestedSlice(next, []any{map[string]any{}}, "metadata", "managedFields")
 		}
 	case 2:
-		if h.pick(4) {
+		if h.oneIn(4) {
 			unstructured.SetNestedSlice(next, []any{}, "metadata", "managedFields")
 		}
 	case 3:
-		h.alter(next)
+		h.editManagedFields(next)
 	}
-	if h.pick(15) {
+	if h.oneIn(15) {
 		unstructured.SetNestedField(next, `{"apiVersion":"`+h.apiVersion(s.Version)+`","kind":"`+h.kind.kind+
 			`","metadata":{"name":"x"},"spec":{"text":"a","count":1},"data":{"a":"a"}}`, "metadata", "annotations", lastApplied)
 	}
-	if h.pick(40) {
-		h.spoil(next, s.Version)
+	if h.oneIn(40) {
+		h.makeInvalid(next, s.Version)
 	}
 	return next
 }
 
-// alter edits the managed fields as a client might, for example to name another version or a
+// editManagedFields edits an entry as a client might, for example to refer to another version or a
 // missing field.
-func (h *history) alter(object map[string]any) {
+func (h *history) editManagedFields(object map[string]any) {
 	entries, _, _ := unstructured.NestedSlice(object, "metadata", "managedFields")
 	if len(entries) == 0 {
 		return
@@ -90,12 +90,12 @@ func (h *history) alter(object map[string]any) {
 	unstructured.SetNestedSlice(object, entries, "metadata", "managedFields")
 }
 
-func (h *history) fresh(version, sub string) map[string]any {
+func (h *history) newObject(version, sub string) map[string]any {
 	out, _ := h.value(h.schema(version), 0).(map[string]any)
 	if out == nil {
 		out = map[string]any{}
 	}
-	if sub == "status" && !h.pick(4) {
+	if sub == "status" && !h.oneIn(4) {
 		delete(out, "spec")
 	}
 	out["apiVersion"], out["kind"] = h.apiVersion(version), h.kind.kind
@@ -106,15 +106,15 @@ func (h *history) fresh(version, sub string) map[string]any {
 func (h *history) metadata() map[string]any {
 	out := map[string]any{"name": "x"}
 	for _, field := range []string{"labels", "annotations"} {
-		if h.pick(2) {
+		if h.oneIn(2) {
 			out[field] = h.value(map[string]any{"type": "object", "additionalProperties": map[string]any{"type": "string"}}, 1)
 		}
 	}
-	if h.pick(4) {
+	if h.oneIn(4) {
 		out["finalizers"] = h.value(map[string]any{"type": "array", "items": map[string]any{"type": "string"},
 			"x-kubernetes-list-type": "set"}, 1)
 	}
-	if h.pick(5) {
+	if h.oneIn(5) {
 		out["ownerReferences"] = []any{map[string]any{"uid": h.text(), "name": h.text(), "kind": "K", "apiVersion": "v1"}}
 	}
 	return out
@@ -122,7 +122,8 @@ func (h *history) metadata() map[string]any {
 
 func (h *history) text() string { return texts[h.random.Intn(len(texts))] }
 
-// schema returns the schema for generating values of the kind. With nil, any value is allowed.
+// schema returns the schema for generating values of the kind. If the version has no schema, its
+// spec may contain anything.
 func (h *history) schema(version string) map[string]any {
 	schema := h.kind.versions[version]
 	if schema == nil {
@@ -135,12 +136,12 @@ func (h *history) schema(version string) map[string]any {
 // value generates a value that matches a schema.
 func (h *history) value(schema map[string]any, depth int) any {
 	if schema["x-kubernetes-int-or-string"] == true {
-		if h.pick(2) {
+		if h.oneIn(2) {
 			return int64(h.random.Intn(3))
 		}
 		return h.text()
 	}
-	if schema["nullable"] == true && h.pick(3) {
+	if schema["nullable"] == true && h.oneIn(3) {
 		return nil
 	}
 	switch schema["type"] {
@@ -154,16 +155,16 @@ func (h *history) value(schema map[string]any, depth int) any {
 	case "number":
 		return float64(h.random.Intn(4)) / 2
 	case "boolean":
-		return h.pick(2)
+		return h.oneIn(2)
 	case "array":
 		return h.list(schema, depth)
 	case "object":
 		return h.object(schema, depth)
 	}
-	return h.anything(depth)
+	return h.anyValue(depth)
 }
 
-func (h *history) anything(depth int) any {
+func (h *history) anyValue(depth int) any {
 	switch h.random.Intn(6) {
 	case 0:
 		return int64(h.random.Intn(3))
@@ -176,7 +177,7 @@ func (h *history) anything(depth int) any {
 		return false
 	case 4:
 		if depth < 5 {
-			return []any{h.anything(depth + 1)}
+			return []any{h.anyValue(depth + 1)}
 		}
 		return 1.5
 	}
@@ -186,8 +187,8 @@ func (h *history) anything(depth int) any {
 func (h *history) object(schema map[string]any, depth int) map[string]any {
 	out := map[string]any{}
 	properties, _ := schema["properties"].(map[string]any)
-	for _, name := range sorted(properties) {
-		if name == "apiVersion" || name == "kind" || name == "metadata" || !h.wanted(len(properties), depth) {
+	for _, name := range sortedKeys(properties) {
+		if name == "apiVersion" || name == "kind" || name == "metadata" || !h.includeField(len(properties), depth) {
 			continue
 		}
 		out[name] = h.value(properties[name].(map[string]any), depth+1)
@@ -199,7 +200,7 @@ func (h *history) object(schema map[string]any, depth int) map[string]any {
 	}
 	if isOpen(schema) {
 		for range h.random.Intn(3) {
-			out[h.text()] = h.anything(depth + 1)
+			out[h.text()] = h.anyValue(depth + 1)
 		}
 	}
 	if schema["x-kubernetes-embedded-resource"] == true {
@@ -214,15 +215,16 @@ func isOpen(schema map[string]any) bool {
 	return schema["x-kubernetes-preserve-unknown-fields"] == true && schema["x-generate"] != false
 }
 
-// wanted keeps objects with many fields small.
-func (h *history) wanted(n, depth int) bool {
+// includeField randomly decides whether to generate one of an object's n fields. Nested objects
+// with many fields get a lower probability, to keep them small.
+func (h *history) includeField(n, depth int) bool {
 	if depth == 0 {
-		return !h.pick(4)
+		return !h.oneIn(4)
 	}
 	if n > 5 {
-		return h.pick(4)
+		return h.oneIn(4)
 	}
-	return h.pick(2)
+	return h.oneIn(2)
 }
 
 func (h *history) list(schema map[string]any, depth int) []any {
@@ -237,15 +239,15 @@ func (h *history) list(schema map[string]any, depth int) []any {
 				key := key.(string)
 				property, _ := items["properties"].(map[string]any)[key].(map[string]any)
 				// A key with a default may be left out.
-				if property["default"] == nil || property["default"] == "" || i == 0 || h.pick(2) {
+				if property["default"] == nil || property["default"] == "" || i == 0 || h.oneIn(2) {
 					object[key] = h.value(property, depth+1)
 				} else {
 					delete(object, key)
 				}
-				id += print(object[key], property["default"])
+				id += itemKey(object[key], property["default"])
 			}
 		} else {
-			id = print(item, nil)
+			id = itemKey(item, nil)
 		}
 		merges := schema["x-kubernetes-list-type"] == "map" || schema["x-kubernetes-list-type"] == "set"
 		if merges && seen[id] {
@@ -257,20 +259,20 @@ func (h *history) list(schema map[string]any, depth int) []any {
 	return out
 }
 
-func print(value, otherwise any) string {
+func itemKey(value, fallback any) string {
 	if value == nil {
-		value = otherwise
+		value = fallback
 	}
 	text := object(map[string]any{"v": value})
 	data, err := text.MarshalJSON()
 	if err != nil {
-		// Printing needs a kind, so fall back to the plain value.
+		// The value cannot be encoded as JSON, so fall back to Go's formatting.
 		return sprint(value)
 	}
 	return string(data)
 }
 
-func sorted(m map[string]any) []string {
+func sortedKeys(m map[string]any) []string {
 	var names []string
 	for name := range m {
 		names = append(names, name)

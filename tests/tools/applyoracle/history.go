@@ -55,32 +55,32 @@ func (h *history) write(out *json.Encoder) error {
 	return nil
 }
 
-func (h *history) pick(n int) bool { return h.random.Intn(n) == 0 }
+func (h *history) oneIn(n int) bool { return h.random.Intn(n) == 0 }
 
 func (h *history) step() (*step, error) {
 	h.n++
 	versions := h.kind.versionNames()
 	version := versions[0]
-	if h.pick(3) {
+	if h.oneIn(3) {
 		version = versions[h.random.Intn(len(versions))]
 	}
 	managers := []string{"a", "b", "c", "kubectl"}
-	if h.pick(6) {
+	if h.oneIn(6) {
 		managers = []string{"d", "e", "f", "g", "h", "i", "j", "k", "l", "m"}
 	}
 	s := &step{
 		History: h.seed, Kind: h.kind.name, Version: version,
 		Manager: managers[h.random.Intn(len(managers))],
 		Now:     start.Add(time.Duration(h.n) * time.Minute).Format(time.RFC3339),
-		Apply:   h.pick(2), Force: h.pick(3),
+		Apply:   h.oneIn(2), Force: h.oneIn(3),
 	}
-	if h.live != nil && h.pick(5) {
+	if h.live != nil && h.oneIn(5) {
 		s.Sub = "status"
 	}
 	empty := map[string]any{"apiVersion": h.apiVersion(version), "kind": h.kind.kind}
 	s.Live = empty
 	if h.live != nil {
-		live, err := objects{h.kind}.ConvertToVersion(object(copyOf(h.live)), h.kind.gvk(version).GroupVersion())
+		live, err := kindScheme{h.kind}.ConvertToVersion(object(copyOf(h.live)), h.kind.gvk(version).GroupVersion())
 		if err != nil {
 			return nil, err
 		}
@@ -118,7 +118,7 @@ func copyOf(in map[string]any) map[string]any {
 // run calls the field manager and, on success, applies the step.
 func (h *history) run(s *step) error {
 	manager := h.kind.managers[[2]string{s.Version, s.Sub}]
-	began := time.Now().Add(-time.Minute)
+	cutoff := time.Now().Add(-time.Minute)
 	var result map[string]any
 	if s.Apply {
 		// An applied configuration is read as YAML, whose numbers are floats.
@@ -130,26 +130,26 @@ func (h *history) run(s *step) error {
 		if err := yaml.Unmarshal(data, &config); err != nil {
 			return err
 		}
-		done, err := manager.Apply(object(copyOf(s.Live)), object(config), s.Manager, s.Force)
+		merged, err := manager.Apply(object(copyOf(s.Live)), object(config), s.Manager, s.Force)
 		if err != nil {
 			s.Error = err.Error()
 			return nil
 		}
-		result = done.(*unstructured.Unstructured).Object
+		result = merged.(*unstructured.Unstructured).Object
 	} else {
-		done := manager.UpdateNoErrors(object(copyOf(s.Live)), object(copyOf(s.Object)), s.Manager)
-		result = done.(*unstructured.Unstructured).Object
+		merged := manager.UpdateNoErrors(object(copyOf(s.Live)), object(copyOf(s.Object)), s.Manager)
+		result = merged.(*unstructured.Unstructured).Object
 	}
 	s.Want = copyOf(result)
-	if err := setClock(s.Want, began, s.Now); err != nil {
+	if err := setTimestamps(s.Want, cutoff, s.Now); err != nil {
 		return err
 	}
-	h.take(s)
+	h.commit(s)
 	return nil
 }
 
-// setClock replaces the field manager's timestamps with the time of the step.
-func setClock(object map[string]any, began time.Time, now string) error {
+// setTimestamps replaces the field manager's timestamps with the time of the step.
+func setTimestamps(object map[string]any, cutoff time.Time, now string) error {
 	entries, _, _ := unstructured.NestedSlice(object, "metadata", "managedFields")
 	for _, entry := range entries {
 		entry := entry.(map[string]any)
@@ -161,7 +161,7 @@ func setClock(object map[string]any, began time.Time, now string) error {
 		if err != nil {
 			return err
 		}
-		if at.After(began) {
+		if at.After(cutoff) {
 			entry["time"] = now
 		}
 	}
@@ -171,8 +171,8 @@ func setClock(object map[string]any, began time.Time, now string) error {
 	return nil
 }
 
-// take makes the step's result the live object. Each subresource only changes its own fields.
-func (h *history) take(s *step) {
+// commit makes the step's result the live object. Each subresource only changes its own fields.
+func (h *history) commit(s *step) {
 	next := copyOf(s.Want)
 	keep := []string{"status"}
 	if s.Sub == "status" {

@@ -93,11 +93,11 @@ func newKind(name string, file kindFile, components map[string]map[string]any) (
 		}
 	}
 	if file.Component != "" {
-		// The generator reads it without references.
+		// The value generator cannot follow references, so inline them.
 		k.versions = map[string]map[string]any{"v1": resolve(components, components[file.Component])}
 	}
 	for version, schema := range file.Versions {
-		full := resource(schema, true)
+		full := withObjectFields(schema, true)
 		full["x-kubernetes-group-version-kind"] = []any{map[string]any{
 			"group": k.group, "version": version, "kind": k.kind}}
 		if err := add(k.kind+"."+version, full); err != nil {
@@ -119,7 +119,7 @@ func newKind(name string, file kindFile, components map[string]map[string]any) (
 			for version := range k.versions {
 				filters[fieldpath.APIVersion(k.gvk(version).GroupVersion().String())] = reset
 			}
-			manager, err := managedfields.NewDefaultCRDFieldManager(converter, objects{k}, objects{k}, objects{k},
+			manager, err := managedfields.NewDefaultCRDFieldManager(converter, kindScheme{k}, kindScheme{k}, kindScheme{k},
 				gvk, gvk.GroupVersion(), sub, fieldpath.NewExcludeFilterSetMap(filters))
 			if err != nil {
 				return nil, err
@@ -130,8 +130,8 @@ func newKind(name string, file kindFile, components map[string]map[string]any) (
 	return k, nil
 }
 
-// resource adds the standard object fields to a schema and its embedded resources.
-func resource(schema map[string]any, root bool) map[string]any {
+// withObjectFields adds the standard object fields to a schema and its embedded resources.
+func withObjectFields(schema map[string]any, root bool) map[string]any {
 	if schema == nil {
 		return map[string]any{"type": "object"}
 	}
@@ -142,7 +142,7 @@ func resource(schema map[string]any, root bool) map[string]any {
 	properties := map[string]any{}
 	if given, ok := schema["properties"].(map[string]any); ok {
 		for name, child := range given {
-			properties[name] = resource(child.(map[string]any), false)
+			properties[name] = withObjectFields(child.(map[string]any), false)
 		}
 	}
 	if root || schema["x-kubernetes-embedded-resource"] == true {
@@ -155,7 +155,7 @@ func resource(schema map[string]any, root bool) map[string]any {
 	}
 	for _, key := range []string{"items", "additionalProperties"} {
 		if child, ok := schema[key].(map[string]any); ok {
-			out[key] = resource(child, false)
+			out[key] = withObjectFields(child, false)
 		}
 	}
 	return out
@@ -189,25 +189,25 @@ func resolve(components map[string]map[string]any, schema map[string]any) map[st
 	return out
 }
 
-// objects converts and creates objects of a kind. It sets no defaults.
-type objects struct{ kind *kind }
+// kindScheme converts and creates objects of a kind. It sets no defaults.
+type kindScheme struct{ kind *kind }
 
-func (o objects) Default(runtime.Object) {}
+func (o kindScheme) Default(runtime.Object) {}
 
-func (o objects) New(gvk schema.GroupVersionKind) (runtime.Object, error) {
+func (o kindScheme) New(gvk schema.GroupVersionKind) (runtime.Object, error) {
 	object := &unstructured.Unstructured{Object: map[string]any{}}
 	object.SetGroupVersionKind(gvk)
 	return object, nil
 }
 
-func (o objects) Convert(in, out, context any) error { return fmt.Errorf("not used") }
+func (o kindScheme) Convert(in, out, context any) error { return fmt.Errorf("not used") }
 
-func (o objects) ConvertFieldLabel(schema.GroupVersionKind, string, string) (string, string, error) {
+func (o kindScheme) ConvertFieldLabel(schema.GroupVersionKind, string, string) (string, string, error) {
 	return "", "", fmt.Errorf("not used")
 }
 
 // ConvertToVersion converts between versions: spec.count in v1 is spec.amount in v2.
-func (o objects) ConvertToVersion(in runtime.Object, target runtime.GroupVersioner) (runtime.Object, error) {
+func (o kindScheme) ConvertToVersion(in runtime.Object, target runtime.GroupVersioner) (runtime.Object, error) {
 	from := in.GetObjectKind().GroupVersionKind()
 	to, ok := target.KindForGroupVersionKinds([]schema.GroupVersionKind{from})
 	if _, known := o.kind.versions[to.Version]; !ok || !known {

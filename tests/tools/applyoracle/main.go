@@ -19,9 +19,9 @@ import (
 )
 
 func main() {
-	components := flag.String("components", "", "schemas of built-in components, by name")
-	schemas := flag.String("schemas", "schemas.json", "the kinds")
-	histories := flag.Int("histories", 10, "how many histories")
+	components := flag.String("components", "", "JSON file with the built-in OpenAPI schemas, keyed by name")
+	schemas := flag.String("schemas", "schemas.json", "JSON file that defines the kinds to test")
+	histories := flag.Int("histories", 10, "number of histories to generate")
 	seed := flag.Int64("seed", 1, "the seed of the first history")
 	flag.Parse()
 	klog.LogToStderr(false)

@@ -4,17 +4,17 @@ import "fmt"
 
 func sprint(value any) string { return fmt.Sprintf("%v;", value) }
 
-// mutated returns an object with a few random changes.
-func (h *history) mutated(object map[string]any, version string) map[string]any {
+// mutate makes a few random changes to an object and returns it.
+func (h *history) mutate(object map[string]any, version string) map[string]any {
 	schema := h.schema(version)
 	for range 1 + h.random.Intn(3) {
 		h.change(object, schema, 0)
 	}
-	if metadata, ok := object["metadata"].(map[string]any); ok && h.pick(3) {
+	if metadata, ok := object["metadata"].(map[string]any); ok && h.oneIn(3) {
 		for name, value := range h.metadata() {
 			metadata[name] = value
 		}
-		if h.pick(3) {
+		if h.oneIn(3) {
 			delete(metadata, "labels")
 		}
 	}
@@ -25,7 +25,7 @@ func (h *history) mutated(object map[string]any, version string) map[string]any 
 func (h *history) change(object map[string]any, schema map[string]any, depth int) {
 	properties, _ := schema["properties"].(map[string]any)
 	more, _ := schema["additionalProperties"].(map[string]any)
-	names := sorted(properties)
+	names := sortedKeys(properties)
 	if more != nil || isOpen(schema) {
 		names = append(names, texts...)
 	}
@@ -46,17 +46,17 @@ func (h *history) change(object map[string]any, schema map[string]any, depth int
 	old, exists := object[name]
 	switch inner := old.(type) {
 	case map[string]any:
-		if !h.pick(4) {
+		if !h.oneIn(4) {
 			h.change(inner, child, depth+1)
 			return
 		}
 	case []any:
-		if len(inner) > 0 && !h.pick(4) {
+		if len(inner) > 0 && !h.oneIn(4) {
 			object[name] = h.changeList(inner, child, depth+1)
 			return
 		}
 	}
-	if exists && h.pick(3) && depth > 0 {
+	if exists && h.oneIn(3) && depth > 0 {
 		delete(object, name)
 		return
 	}
@@ -73,8 +73,8 @@ func (h *history) changeList(items []any, schema map[string]any, depth int) []an
 		h.random.Shuffle(len(items), func(i, j int) { items[i], items[j] = items[j], items[i] })
 		return items
 	case 2:
-		// The new list may repeat an item, as an update may.
-		if more := h.list(schema, depth); len(more) > 0 && h.pick(2) {
+		// This can add a duplicate item, which updates are allowed to do.
+		if more := h.list(schema, depth); len(more) > 0 && h.oneIn(2) {
 			return append(items, more[0])
 		}
 		return h.list(schema, depth)
@@ -99,8 +99,8 @@ func listKeys(schema map[string]any) []string {
 	return out
 }
 
-// spoil makes one field of an object violate the schema.
-func (h *history) spoil(object map[string]any, version string) {
+// makeInvalid makes one field of an object violate the schema.
+func (h *history) makeInvalid(object map[string]any, version string) {
 	spec, ok := object["spec"].(map[string]any)
 	if !ok {
 		spec = map[string]any{}

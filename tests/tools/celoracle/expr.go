@@ -17,7 +17,7 @@ import (
 	"k8s.io/apiserver/pkg/cel/library"
 )
 
-type exprQuestion struct {
+type exprInput struct {
 	Expr       string            `json:"expr"`
 	Types      map[string]string `json:"types"`
 	Values     map[string]any    `json:"values"`
@@ -25,67 +25,67 @@ type exprQuestion struct {
 	JSONPatch  bool              `json:"jsonpatch"`
 }
 
-func answerExpr(line []byte) (answer, error) {
-	var q exprQuestion
-	if err := json.Unmarshal(line, &q); err != nil {
-		return answer{}, err
+func runExpr(line []byte) (result, error) {
+	var input exprInput
+	if err := json.Unmarshal(line, &input); err != nil {
+		return result{}, err
 	}
-	env, vars, err := environmentOf(q)
+	env, vars, err := environmentOf(input)
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
-	return ask(env, vars, q.Expr)
+	return compileAndEval(env, vars, input.Expr)
 }
 
 // libraryEnvironment is built once, because that takes longer than evaluating an expression.
 var libraryEnvironment = sync.OnceValues(func() (*cel.Env, error) {
-	env, _, err := environmentOf(libraryQuestion)
+	env, _, err := environmentOf(libraryInput)
 	return env, err
 })
 
-func answerLibrary(line []byte) (answer, error) {
-	var q exprQuestion
-	if err := json.Unmarshal(line, &q); err != nil {
-		return answer{}, err
+func runLibrary(line []byte) (result, error) {
+	var input exprInput
+	if err := json.Unmarshal(line, &input); err != nil {
+		return result{}, err
 	}
 	env, err := libraryEnvironment()
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
-	got, err := ask(env, variables(libraryQuestion), q.Expr)
-	got.Expr = q.Expr
+	got, err := compileAndEval(env, variables(libraryInput), input.Expr)
+	got.Expr = input.Expr
 	return got, err
 }
 
-func variables(q exprQuestion) map[string]any {
-	vars := maps.Clone(q.Values)
+func variables(input exprInput) map[string]any {
+	vars := maps.Clone(input.Values)
 	if vars == nil {
 		vars = map[string]any{}
 	}
-	if q.Authorizer {
+	if input.Authorizer {
 		vars["authorizer"] = library.NewAuthorizerVal(&user.DefaultInfo{Name: "alice"}, authorizer.AuthorizerFunc(decide))
 	}
 	return vars
 }
 
-func environmentOf(q exprQuestion) (*cel.Env, map[string]any, error) {
+func environmentOf(input exprInput) (*cel.Env, map[string]any, error) {
 	var options []cel.EnvOption
-	for name := range q.Values {
-		if q.Types[name] == "" {
+	for name := range input.Values {
+		if input.Types[name] == "" {
 			options = append(options, cel.Variable(name, cel.DynType))
 		}
 	}
-	for name, text := range q.Types {
+	for name, text := range input.Types {
 		t, rest, err := parseType(text)
 		if err != nil || rest != "" {
 			return nil, nil, fmt.Errorf("type %q: %v", text, err)
 		}
 		options = append(options, cel.Variable(name, t))
 	}
-	if q.Authorizer {
+	if input.Authorizer {
 		options = append(options, cel.Variable("authorizer", library.AuthorizerType))
 	}
-	if q.JSONPatch {
+	if input.JSONPatch {
 		options = append(options, library.JSONPatch())
 	}
 	set, err := environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion()).Extend(
@@ -93,18 +93,18 @@ func environmentOf(q exprQuestion) (*cel.Env, map[string]any, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return set.NewExpressionsEnv(), variables(q), nil
+	return set.NewExpressionsEnv(), variables(input), nil
 }
 
-func ask(env *cel.Env, vars map[string]any, expr string) (answer, error) {
+func compileAndEval(env *cel.Env, vars map[string]any, expr string) (result, error) {
 	ast, issues := env.Compile(expr)
 	if issues != nil {
-		return answer{Error: issues.String()}, nil
+		return result{Error: issues.String()}, nil
 	}
-	got := answer{Type: ast.OutputType().String()}
+	got := result{Type: ast.OutputType().String()}
 	estimate, err := env.EstimateCost(ast, &library.CostEstimator{})
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
 	got.Min, got.Max = estimate.Min, estimate.Max
 	program, err := env.Program(ast)
@@ -116,12 +116,12 @@ func ask(env *cel.Env, vars map[string]any, expr string) (answer, error) {
 	return got, nil
 }
 
-func evaluate(program cel.Program, vars any, got *answer) {
+func evaluate(program cel.Program, vars any, got *result) {
 	value, details, err := program.ContextEval(context.Background(), vars)
 	if err != nil {
 		got.Failed = err.Error()
 	} else {
-		got.Value = print(value)
+		got.Value = formatValue(value)
 	}
 	if details != nil {
 		got.Cost = details.ActualCost()
@@ -147,7 +147,8 @@ func decide(_ context.Context, a authorizer.Attributes) (authorizer.Decision, st
 	return authorizer.DecisionNoOpinion, reason, nil
 }
 
-// parseType reads `int`, `list(string)`, `map(string, dyn)`, `optional(int)`.
+// parseType parses a type such as `int`, `list(string)`, `map(string, dyn)` or `optional(int)`, and
+// returns it with the remaining text.
 func parseType(text string) (*cel.Type, string, error) {
 	text = strings.TrimLeft(text, " ")
 	end := strings.IndexAny(text, "(), ")

@@ -23,10 +23,10 @@ import (
 	"os"
 )
 
-// maxLine is the longest line that is read, in bytes.
+// maxLine is the maximum length of an input line, in bytes.
 const maxLine = 64 << 20
 
-type answer struct {
+type result struct {
 	Expr   string   `json:"expr,omitempty"`
 	Rule   string   `json:"rule,omitempty"`
 	Error  string   `json:"error,omitempty"`
@@ -41,14 +41,14 @@ type answer struct {
 }
 
 func main() {
-	printers := map[string]func(){"questions": printQuestions, "rules": printRules, "random": printRandom}
+	printers := map[string]func(){"questions": printLibraryInputs, "rules": printRules, "random": printRandom}
 	if len(os.Args) == 2 && printers[os.Args[1]] != nil {
 		printers[os.Args[1]]()
 		return
 	}
-	modes := map[string]func([]byte) (answer, error){"expr": answerExpr, "library": answerLibrary, "rule": answerRule, "typed": answerTyped, "validate": answerValidate}
+	modes := map[string]func([]byte) (result, error){"expr": runExpr, "library": runLibrary, "rule": runRule, "typed": runTyped, "validate": runValidate}
 	if len(os.Args) != 2 || modes[os.Args[1]] == nil {
-		fmt.Fprintln(os.Stderr, "usage: celoracle expr|library|questions|random|rule|rules|typed|validate < questions > answers")
+		fmt.Fprintln(os.Stderr, "usage: celoracle expr|library|questions|random|rule|rules|typed|validate < inputs > results")
 		os.Exit(2)
 	}
 	in := bufio.NewScanner(os.Stdin)

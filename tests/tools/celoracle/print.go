@@ -13,8 +13,8 @@ import (
 	apiservercel "k8s.io/apiserver/pkg/cel"
 )
 
-// print formats a value as a CEL literal, with sorted map entries.
-func print(value ref.Val) string {
+// formatValue formats a value as a CEL literal, with sorted map entries.
+func formatValue(value ref.Val) string {
 	switch v := value.(type) {
 	case types.Bool, types.Int:
 		return fmt.Sprint(v)
@@ -33,12 +33,12 @@ func print(value ref.Val) string {
 	case types.Null:
 		return "null"
 	case types.Duration, types.Timestamp:
-		return fmt.Sprintf("%s(%s)", value.Type().TypeName(), print(value.ConvertToType(types.StringType)))
+		return fmt.Sprintf("%s(%s)", value.Type().TypeName(), formatValue(value.ConvertToType(types.StringType)))
 	case *types.Type:
 		return "type(" + v.TypeName() + ")"
 	case *types.Optional:
 		if v.HasValue() {
-			return "optional.of(" + print(v.GetValue()) + ")"
+			return "optional.of(" + formatValue(v.GetValue()) + ")"
 		}
 		return "optional.none()"
 	case apiservercel.Quantity:
@@ -58,14 +58,14 @@ func print(value ref.Val) string {
 	case traits.Lister:
 		var parts []string
 		for it := v.Iterator(); it.HasNext() == types.True; {
-			parts = append(parts, print(it.Next()))
+			parts = append(parts, formatValue(it.Next()))
 		}
 		return "[" + strings.Join(parts, ", ") + "]"
 	case traits.Mapper:
 		var parts []string
 		for it := v.Iterator(); it.HasNext() == types.True; {
 			key := it.Next()
-			parts = append(parts, print(key)+": "+print(v.Get(key)))
+			parts = append(parts, formatValue(key)+": "+formatValue(v.Get(key)))
 		}
 		slices.Sort(parts)
 		return "{" + strings.Join(parts, ", ") + "}"

@@ -13,11 +13,11 @@ type family struct {
 	args [][]string
 }
 
-// wrong holds invalid values, which replace one argument at a time.
-var wrong = []string{"1", "'x'", "dyn(1)", "dyn('x')", "null", "d", "[1.5]", "1 / 0"}
+// invalidArgs holds invalid values, which replace one argument at a time.
+var invalidArgs = []string{"1", "'x'", "dyn(1)", "dyn('x')", "null", "d", "[1.5]", "1 / 0"}
 
-// libraryQuestion has the variables of every question.
-var libraryQuestion = exprQuestion{
+// libraryInput declares the variables available in "library" mode.
+var libraryInput = exprInput{
 	Types: map[string]string{"s": "string", "l": "list(string)", "n": "list(int)", "m": "map(string, list(int))", "u": "list(double)"},
 	Values: map[string]any{
 		"s": "the quick brown fox jumps over the lazy dog: é 日本 \U0001F600",
@@ -166,7 +166,7 @@ var families = []family{
 	{"authorizer.group('').resource('pods').$0($1).check('get').allowed()", [][]string{{"fieldSelector", "labelSelector"}, {"'a=b'", "'a=b,c!=d'", "'('", "s"}}},
 }
 
-func (f family) ask(args []string) string {
+func (f family) expand(args []string) string {
 	expr := f.call
 	for i, arg := range args {
 		expr = strings.ReplaceAll(expr, fmt.Sprintf("$%d", i), arg)
@@ -174,44 +174,44 @@ func (f family) ask(args []string) string {
 	return expr
 }
 
-// printQuestions writes a question for every call with every combination of its arguments.
-func printQuestions() {
+// printLibraryInputs prints an input for every call with every combination of its arguments.
+func printLibraryInputs() {
 	seen := map[string]bool{}
 	lines := json.NewEncoder(os.Stdout)
 	lines.SetEscapeHTML(false)
-	say := func(expr string) {
+	emit := func(expr string) {
 		if !seen[expr] {
 			seen[expr] = true
-			q := map[string]any{"expr": expr}
-			if err := lines.Encode(q); err != nil {
+			input := map[string]any{"expr": expr}
+			if err := lines.Encode(input); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				os.Exit(1)
 			}
 		}
 	}
 	for _, f := range families {
-		f.combine(nil, say)
+		f.combine(nil, emit)
 		args := make([]string, len(f.args))
 		for i := range f.args {
 			for j := range args {
 				args[j] = f.args[j][0]
 			}
-			for _, w := range wrong {
+			for _, w := range invalidArgs {
 				args[i] = w
 				if !strings.Contains(f.call, "'$"+fmt.Sprint(i)) && !strings.Contains(f.call, ".$"+fmt.Sprint(i)) {
-					say(f.ask(args))
+					emit(f.expand(args))
 				}
 			}
 		}
 	}
 }
 
-func (f family) combine(args []string, say func(string)) {
+func (f family) combine(args []string, emit func(string)) {
 	if len(args) == len(f.args) {
-		say(f.ask(args))
+		emit(f.expand(args))
 		return
 	}
 	for _, arg := range f.args[len(args)] {
-		f.combine(append(args, arg), say)
+		f.combine(append(args, arg), emit)
 	}
 }

@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// A seed is a text and the characters used to mutate it.
-type seed struct {
+// A corpus holds sample values and the characters used to mutate them.
+type corpus struct {
 	texts    []string
 	alphabet string
 }
 
-var seeds = map[string]seed{
+var corpora = map[string]corpus{
 	"ip":       {[]string{"1.2.3.4", "2001:db8::1", "::", "fe80::1%eth0", "1:2:3:4:5:6:7:8", "::ffff:1.2.3.4", "64:ff9b::1.2.3.4", "ff02::1", "abcd:EF01::"}, "0123456789abcdefF:.%/ x"},
 	"cidr":     {[]string{"10.0.0.0/8", "192.168.1.7/24", "2001:db8::1/64", "::/0", "0.0.0.0/0", "1.2.3.4/33", "::1/128"}, "0123456789/:. +-"},
 	"quantity": {[]string{"1", "0", "100m", "1.5Gi", "0.001", "1e3", "-5k", "12.34M", "3Ei", "999999999999999999", "0.1n", "1E+5", ".5", "5.", "8Pi", "00012", "123456789012345678901234567890"}, "0123456789.+-eEinumkMGTPK "},
@@ -33,7 +33,8 @@ var seeds = map[string]seed{
 	"format":   {[]string{"dns1123Label", "dns1123Subdomain", "dns1035Label", "qualifiedName", "dns1123LabelPrefix", "labelValue", "uri", "uuid", "byte", "date", "datetime"}, ""},
 }
 
-// A name between # signs is replaced by a seed, which is quoted if it has characters for mutation.
+// randomCalls holds call templates. Each #name# is replaced by a sample from that corpus. If the
+// corpus has an alphabet, the sample is mutated and quoted.
 var randomCalls = []string{"ip(#ip#)", "isIP(#ip#)", "ip.isCanonical(#ip#)", "cidr(#cidr#).masked()", "cidr(#cidr#).containsIP(#ip#)", "cidr(#cidr#).containsCIDR(#cidr#)",
 	"[ip(#ip#)].map(i, [i.family() == 4, i.isUnspecified(), i.isLoopback(), i.isLinkLocalMulticast(), i.isLinkLocalUnicast(), i.isGlobalUnicast()])",
 	"quantity(#quantity#)", "quantity(#quantity#).add(quantity(#quantity#))", "quantity(#quantity#).sub(#int#)", "quantity(#quantity#).asApproximateFloat()", "quantity(#quantity#).asInteger()", "quantity(#quantity#).compareTo(quantity(#quantity#))",
@@ -46,7 +47,7 @@ var randomCalls = []string{"ip(#ip#)", "isIP(#ip#)", "ip.isCanonical(#ip#)", "ci
 // hugeExponent matches numbers that would take Go minutes to compute.
 var hugeExponent = regexp.MustCompile(`[eE][+-]?[0-9]{4,}`)
 
-func (s seed) draw(r *rand.Rand) string {
+func (s corpus) draw(r *rand.Rand) string {
 	text := []rune(s.texts[r.Intn(len(s.texts))])
 	letters := []rune(s.alphabet)
 	if len(letters) == 0 {
@@ -77,7 +78,7 @@ func printRandom() {
 	for n > 0 {
 		parts := strings.Split(randomCalls[r.Intn(len(randomCalls))], "#")
 		for i := 1; i < len(parts); i += 2 {
-			parts[i] = seeds[parts[i]].draw(r)
+			parts[i] = corpora[parts[i]].draw(r)
 		}
 		expr := strings.Join(parts, "")
 		if strings.Contains(expr, "quantity") && hugeExponent.MatchString(expr) {

@@ -20,7 +20,7 @@ import (
 // ruleCostLimit is the maximum estimated cost of a CRD rule in apiextensions.
 const ruleCostLimit = celconfig.RuntimeCELCostBudget
 
-type ruleQuestion struct {
+type ruleInput struct {
 	Schema            apiextensionsv1.JSONSchemaProps `json:"schema"`
 	Root              bool                            `json:"root"`
 	Rule              string                          `json:"rule"`
@@ -38,86 +38,86 @@ func structural(from *apiextensionsv1.JSONSchemaProps) (*schema.Structural, erro
 	return schema.NewStructural(&internal)
 }
 
-func answerRule(line []byte) (answer, error) {
-	var q ruleQuestion
-	if err := json.Unmarshal(line, &q); err != nil {
-		return answer{}, err
+func runRule(line []byte) (result, error) {
+	var input ruleInput
+	if err := json.Unmarshal(line, &input); err != nil {
+		return result{}, err
 	}
-	return answerOf(q)
+	return compileAndEvalRule(input)
 }
 
-func answerOf(q ruleQuestion) (answer, error) {
-	q.Schema.XValidations = apiextensionsv1.ValidationRules{{
-		Rule: q.Rule, MessageExpression: q.MessageExpression, OptionalOldSelf: q.OptionalOldSelf}}
-	s, err := structural(&q.Schema)
+func compileAndEvalRule(input ruleInput) (result, error) {
+	input.Schema.XValidations = apiextensionsv1.ValidationRules{{
+		Rule: input.Rule, MessageExpression: input.MessageExpression, OptionalOldSelf: input.OptionalOldSelf}}
+	s, err := structural(&input.Schema)
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
 	env := environment.MustBaseEnvSet(environment.DefaultCompatibilityVersion())
-	results, err := schemacel.Compile(s, model.SchemaDeclType(s, q.Root), celconfig.PerCallLimit, env, schemacel.NewExpressionsEnvLoader())
+	compiledRules, err := schemacel.Compile(s, model.SchemaDeclType(s, input.Root), celconfig.PerCallLimit, env, schemacel.NewExpressionsEnvLoader())
 	if err != nil {
-		return answer{Error: err.Error()}, nil
+		return result{Error: err.Error()}, nil
 	}
-	if len(results) != 1 {
-		return answer{}, fmt.Errorf("%d results", len(results))
+	if len(compiledRules) != 1 {
+		return result{}, fmt.Errorf("%d results", len(compiledRules))
 	}
-	result := results[0]
-	if result.Error != nil {
-		return answer{Error: result.Error.Detail}, nil
+	compiled := compiledRules[0]
+	if compiled.Error != nil {
+		return result{Error: compiled.Error.Detail}, nil
 	}
-	got := answer{Type: "bool", Max: result.MaxCost, Over: result.MaxCost > ruleCostLimit}
-	if result.MessageExpressionError != nil {
-		got.Error = result.MessageExpressionError.Detail
+	got := result{Type: "bool", Max: compiled.MaxCost, Over: compiled.MaxCost > ruleCostLimit}
+	if compiled.MessageExpressionError != nil {
+		got.Error = compiled.MessageExpressionError.Detail
 	}
-	if q.Value == nil || result.Program == nil || result.UsesOldSelf && q.OldValue == nil && (q.OptionalOldSelf == nil || !*q.OptionalOldSelf) {
+	if input.Value == nil || compiled.Program == nil || compiled.UsesOldSelf && input.OldValue == nil && (input.OptionalOldSelf == nil || !*input.OptionalOldSelf) {
 		return got, nil
 	}
-	if q.Root {
+	if input.Root {
 		s = model.WithTypeAndObjectMeta(s)
 	}
-	vars := map[string]any{"self": schemacel.UnstructuredToVal(q.Value, s)}
-	optional := q.OptionalOldSelf != nil && *q.OptionalOldSelf
+	vars := map[string]any{"self": schemacel.UnstructuredToVal(input.Value, s)}
+	optional := input.OptionalOldSelf != nil && *input.OptionalOldSelf
 	switch {
-	case q.OldValue != nil && optional:
-		vars["oldSelf"] = types.OptionalOf(schemacel.UnstructuredToVal(q.OldValue, s))
-	case q.OldValue != nil:
-		vars["oldSelf"] = schemacel.UnstructuredToVal(q.OldValue, s)
+	case input.OldValue != nil && optional:
+		vars["oldSelf"] = types.OptionalOf(schemacel.UnstructuredToVal(input.OldValue, s))
+	case input.OldValue != nil:
+		vars["oldSelf"] = schemacel.UnstructuredToVal(input.OldValue, s)
 	case optional:
 		vars["oldSelf"] = types.OptionalNone
 	}
-	evaluate(result.Program, vars, &got)
-	if result.MessageExpression != nil {
-		got.Errors = []string{message(result.MessageExpression, vars)}
+	evaluate(compiled.Program, vars, &got)
+	if compiled.MessageExpression != nil {
+		got.Errors = []string{message(compiled.MessageExpression, vars)}
 	}
 	return got, nil
 }
 
 func message(program cel.Program, vars any) string {
-	var got answer
+	var got result
 	evaluate(program, vars, &got)
 	return got.Value + got.Failed
 }
 
-func answerValidate(line []byte) (answer, error) {
-	var q ruleQuestion
-	if err := json.Unmarshal(line, &q); err != nil {
-		return answer{}, err
+func runValidate(line []byte) (result, error) {
+	var input ruleInput
+	if err := json.Unmarshal(line, &input); err != nil {
+		return result{}, err
 	}
-	s, err := structural(&q.Schema)
+	s, err := structural(&input.Schema)
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
-	var got answer
-	validator := schemacel.NewValidator(s, q.Root, celconfig.PerCallLimit)
+	var got result
+	validator := schemacel.NewValidator(s, input.Root, celconfig.PerCallLimit)
 	if validator == nil {
 		return got, nil
 	}
-	errs, left := validator.Validate(context.Background(), nil, s, q.Value, q.OldValue, celconfig.RuntimeCELCostBudget)
+	errs, remaining := validator.Validate(context.Background(), nil, s, input.Value, input.OldValue, celconfig.RuntimeCELCostBudget)
 	for _, e := range errs {
 		got.Errors = append(got.Errors, e.Error())
 	}
-	if left >= 0 {
-		cost := uint64(celconfig.RuntimeCELCostBudget - left)
+	if remaining >= 0 {
+		cost := uint64(celconfig.RuntimeCELCostBudget - remaining)
 		got.Cost = &cost
 	}
 	return got, nil

@@ -76,33 +76,33 @@ func printRules() {
 	}
 }
 
-// ruleSetting is the schema and the values in the first line of the file that RULES names.
-var ruleSetting = sync.OnceValues(func() (ruleQuestion, error) {
-	var q struct {
-		ruleQuestion
+// ruleFixture loads the schema and values from the first line of the file $RULES.
+var ruleFixture = sync.OnceValues(func() (ruleInput, error) {
+	var input struct {
+		ruleInput
 		Old any `json:"old"`
 	}
 	text, err := os.ReadFile(os.Getenv("RULES"))
 	if err != nil {
-		return q.ruleQuestion, err
+		return input.ruleInput, err
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
-	err = utiljson.Unmarshal(line, &q)
-	q.OldValue = q.Old
-	return q.ruleQuestion, err
+	err = utiljson.Unmarshal(line, &input)
+	input.OldValue = input.Old
+	return input.ruleInput, err
 })
 
-func answerTyped(line []byte) (answer, error) {
-	q, err := ruleSetting()
+func runTyped(line []byte) (result, error) {
+	input, err := ruleFixture()
 	if err != nil {
-		return answer{}, err
+		return result{}, err
 	}
-	var asked ruleQuestion
-	if err := json.Unmarshal(line, &asked); err != nil {
-		return answer{}, err
+	var parsed ruleInput
+	if err := json.Unmarshal(line, &parsed); err != nil {
+		return result{}, err
 	}
-	q.Rule = asked.Rule
-	got, err := answerOf(q)
-	got.Rule = q.Rule
+	input.Rule = parsed.Rule
+	got, err := compileAndEvalRule(input)
+	got.Rule = input.Rule
 	return got, err
 }

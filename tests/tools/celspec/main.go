@@ -1,6 +1,6 @@
 // Command celspec converts the conformance tests of the CEL specification to celoracle's JSON
-// lines. Run `go run . DIR > tests/oracle/cel/spec.jsonl`, where DIR is tests/simple/testdata in
-// the module cel.dev/expr (see `go mod download -json cel.dev/expr`).
+// lines. Run `go run . DIR > tests/oracle/cel/expr-spec.jsonl`, where DIR is tests/simple/testdata
+// in the module cel.dev/expr (see `go mod download -json cel.dev/expr`).
 //
 // A line is {test, expr, types?, values?, answer: {value | failed | error}}. A test that needs
 // protobuf messages, or values that JSON cannot represent, becomes {test, skip: reason}.
@@ -42,7 +42,7 @@ type line struct {
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: celspec FOLDER")
+		fmt.Fprintln(os.Stderr, "usage: celspec DIR")
 		os.Exit(2)
 	}
 	out := json.NewEncoder(os.Stdout)
@@ -193,7 +193,7 @@ func typeName(t *expr.Type) (string, bool) {
 	return "", false
 }
 
-// print writes a value as celoracle does.
+// print formats a value the same way as celoracle.
 func print(value *expr.Value) (string, bool) {
 	switch kind := value.GetKind().(type) {
 	case *expr.Value_NullValue:

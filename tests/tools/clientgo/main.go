@@ -2,7 +2,7 @@
 //
 //	clientgo <kubeconfig> <scenario>
 //
-// A scenario prints no name, time or revision that differs between two runs.
+// The output is deterministic: it contains no generated names, timestamps or revisions.
 package main
 
 import (
@@ -47,7 +47,7 @@ func main() {
 		return roundTrip(func(request *http.Request) (*http.Response, error) {
 			response, err := next.RoundTrip(request)
 			if err == nil {
-				seen.note(request, response)
+				seen.record(request, response)
 			}
 			return response, err
 		})
@@ -67,7 +67,7 @@ type requests struct {
 	counts map[string]int
 }
 
-func (r *requests) note(request *http.Request, response *http.Response) {
+func (r *requests) record(request *http.Request, response *http.Response) {
 	r.lock.Lock()
 	defer r.lock.Unlock()
 	query := request.URL.Query()
@@ -86,11 +86,11 @@ func (r *requests) note(request *http.Request, response *http.Response) {
 }
 
 // take returns a count and resets it.
-func (r *requests) take(what string) int {
+func (r *requests) take(name string) int {
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	defer delete(r.counts, what)
-	return r.counts[what]
+	defer delete(r.counts, name)
+	return r.counts[name]
 }
 
 func must(err error) {

@@ -35,27 +35,27 @@ func roll(ctx context.Context, config *rest.Config, protocol string) {
 	defer cancel()
 	config = rest.CopyConfig(config)
 	config.NextProtos = []string{protocol}
-	watched := &watched{ended: map[string]time.Time{}}
-	config.Wrap(watched.wrap)
+	tracker := &watchTracker{ended: map[string]time.Time{}}
+	config.Wrap(tracker.wrap)
 	client := clientset(config)
 	tally := &tally{}
 	for i := range writers {
-		made := configMap(object(protocol, i), "0")
-		made.Labels["writer"] = made.Name
-		_, err := client.CoreV1().ConfigMaps(namespace).Create(ctx, made, metav1.CreateOptions{})
+		initial := configMap(object(protocol, i), "0")
+		initial.Labels["writer"] = initial.Name
+		_, err := client.CoreV1().ConfigMaps(namespace).Create(ctx, initial, metav1.CreateOptions{})
 		must(err)
 	}
-	views := make([]*view, number("ROLL_INFORMERS", 20))
+	views := make([]*view, envInt("ROLL_INFORMERS", 20))
 	for i := range views {
 		views[i] = &view{object: object(protocol, i%writers), last: -1, tally: tally}
 		views[i].run(ctx, client, fmt.Sprintf("writer=%s,view!=%d", views[i].object, i))
 	}
-	watched.started.Store(true)
+	tracker.started.Store(true)
 	fmt.Println("ready")
 
 	stop := make(chan struct{})
 	var writing sync.WaitGroup
-	interval := time.Second * writers / time.Duration(number("ROLL_RATE", 100))
+	interval := time.Second * writers / time.Duration(envInt("ROLL_RATE", 100))
 	for i := range writers {
 		writing.Go(func() { write(ctx, client, object(protocol, i), interval, stop, tally) })
 	}
@@ -65,53 +65,53 @@ func roll(ctx context.Context, config *rest.Config, protocol string) {
 	writing.Wait()
 
 	fmt.Println("failed requests:", tally.failed.Load())
-	fmt.Println("lists since the start:", watched.lists.Load())
-	fmt.Println("views that stay behind:", behind(ctx, views, tally))
-	fmt.Println("missed or repeated events:", tally.wrong.Load())
-	fmt.Fprintf(os.Stderr, "%s: %d requests, %d events, a watch's gap %s, an event's way %s\n", protocol,
-		tally.requests.Load(), tally.events.Load(), &watched.gaps, &tally.ways)
+	fmt.Println("lists since the start:", tracker.lists.Load())
+	fmt.Println("views that stay behind:", countLagging(ctx, views, tally))
+	fmt.Println("missed or repeated events:", tally.outOfSequence.Load())
+	fmt.Fprintf(os.Stderr, "%s: %d requests, %d events, watch gaps %s, event latency %s\n", protocol,
+		tally.requests.Load(), tally.events.Load(), &tracker.gaps, &tally.latencies)
 }
 
 func object(protocol string, i int) string {
 	return fmt.Sprintf("%s-%d", strings.ReplaceAll(protocol, "/", "-"), i)
 }
 
-func number(variable string, otherwise int) int {
+func envInt(variable string, fallback int) int {
 	n, err := strconv.Atoi(os.Getenv(variable))
 	if err != nil {
-		return otherwise
+		return fallback
 	}
 	return n
 }
 
 type tally struct {
-	requests, failed, events, wrong atomic.Int64
-	// written is the last value of each object.
-	written sync.Map
-	ways    times
+	requests, failed, events, outOfSequence atomic.Int64
+	// written holds the last value written to each object.
+	written   sync.Map
+	latencies durations
 }
 
-// times collects durations and reports their distribution.
-type times struct {
+// durations collects durations and reports their distribution.
+type durations struct {
 	lock sync.Mutex
 	all  []time.Duration
 }
 
-func (t *times) add(one time.Duration) {
+func (t *durations) add(d time.Duration) {
 	t.lock.Lock()
 	defer t.lock.Unlock()
-	t.all = append(t.all, one)
+	t.all = append(t.all, d)
 }
 
-func (t *times) String() string {
+func (t *durations) String() string {
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	if len(t.all) == 0 {
 		return "(none)"
 	}
 	sort.Slice(t.all, func(i, j int) bool { return t.all[i] < t.all[j] })
-	at := func(part float64) time.Duration {
-		return t.all[int(part*float64(len(t.all)-1))].Round(100 * time.Microsecond)
+	at := func(quantile float64) time.Duration {
+		return t.all[int(quantile*float64(len(t.all)-1))].Round(100 * time.Microsecond)
 	}
 	return fmt.Sprintf("p50 %s p99 %s max %s (%d)", at(0.5), at(0.99), at(1), len(t.all))
 }
@@ -121,7 +121,7 @@ func write(ctx context.Context, client kubernetes.Interface, name string, interv
 	maps := client.CoreV1().ConfigMaps(namespace)
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var known *corev1.ConfigMap
+	var current *corev1.ConfigMap
 	for {
 		select {
 		case <-stop:
@@ -130,20 +130,20 @@ func write(ctx context.Context, client kubernetes.Interface, name string, interv
 		}
 		var err error
 		tally.requests.Add(1)
-		if known == nil {
-			known, err = maps.Get(ctx, name, metav1.GetOptions{})
+		if current == nil {
+			current, err = maps.Get(ctx, name, metav1.GetOptions{})
 		} else {
-			value, _ := strconv.Atoi(known.Data["value"])
-			known.Data["value"] = strconv.Itoa(value + 1)
-			known.Annotations = map[string]string{"at": strconv.FormatInt(time.Now().UnixNano(), 10)}
-			_, err = maps.Update(ctx, known, metav1.UpdateOptions{})
+			value, _ := strconv.Atoi(current.Data["value"])
+			current.Data["value"] = strconv.Itoa(value + 1)
+			current.Annotations = map[string]string{"at": strconv.FormatInt(time.Now().UnixNano(), 10)}
+			_, err = maps.Update(ctx, current, metav1.UpdateOptions{})
 			if err == nil {
 				tally.written.Store(name, value+1)
 			}
-			known = nil
+			current = nil
 		}
 		if err != nil {
-			known = nil
+			current = nil
 			tally.failed.Add(1)
 			fmt.Fprintln(os.Stderr, "failed:", err)
 		}
@@ -163,8 +163,8 @@ func (v *view) run(ctx context.Context, client kubernetes.Interface, selector st
 		func(o *metav1.ListOptions) { o.LabelSelector = selector })
 	informer := cache.NewSharedIndexInformer(source, &corev1.ConfigMap{}, 0, cache.Indexers{})
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(obj any) { v.see(obj, true) },
-		UpdateFunc: func(_, obj any) { v.see(obj, false) },
+		AddFunc:    func(obj any) { v.observe(obj, true) },
+		UpdateFunc: func(_, obj any) { v.observe(obj, false) },
 	})
 	must(err)
 	go informer.Run(ctx.Done())
@@ -173,7 +173,7 @@ func (v *view) run(ctx context.Context, client kubernetes.Interface, selector st
 	}
 }
 
-func (v *view) see(obj any, added bool) {
+func (v *view) observe(obj any, added bool) {
 	seen := obj.(*corev1.ConfigMap)
 	value, err := strconv.Atoi(seen.Data["value"])
 	if err != nil {
@@ -183,17 +183,17 @@ func (v *view) see(obj any, added bool) {
 	defer v.lock.Unlock()
 	v.tally.events.Add(1)
 	if added != (v.last < 0) || !added && value != v.last+1 {
-		v.tally.wrong.Add(1)
-		fmt.Fprintln(os.Stderr, "wrong:", seen.Name, value, "after", v.last)
+		v.tally.outOfSequence.Add(1)
+		fmt.Fprintln(os.Stderr, "out of sequence:", seen.Name, value, "after", v.last)
 	}
 	v.last = value
 	if at, err := strconv.ParseInt(seen.Annotations["at"], 10, 64); err == nil && !added {
-		v.tally.ways.add(time.Since(time.Unix(0, at)))
+		v.tally.latencies.add(time.Since(time.Unix(0, at)))
 	}
 }
 
-// behind waits for all views to show the last write, and returns how many never do.
-func behind(ctx context.Context, views []*view, tally *tally) int {
+// countLagging waits for all views to show the last write, and returns how many never do.
+func countLagging(ctx context.Context, views []*view, tally *tally) int {
 	n := 0
 	for _, view := range views {
 		written, _ := tally.written.Load(view.object)
@@ -214,16 +214,16 @@ func behind(ctx context.Context, views []*view, tally *tally) int {
 	return n
 }
 
-// watched measures the gaps between an informer's consecutive watches.
-type watched struct {
+// watchTracker measures the gaps between an informer's consecutive watches.
+type watchTracker struct {
 	started atomic.Bool
 	lists   atomic.Int64
 	lock    sync.Mutex
 	ended   map[string]time.Time
-	gaps    times
+	gaps    durations
 }
 
-func (w *watched) wrap(next http.RoundTripper) http.RoundTripper {
+func (w *watchTracker) wrap(next http.RoundTripper) http.RoundTripper {
 	return roundTrip(func(request *http.Request) (*http.Response, error) {
 		query := request.URL.Query()
 		watch := query.Get("watch") != ""
@@ -241,7 +241,7 @@ func (w *watched) wrap(next http.RoundTripper) http.RoundTripper {
 		if ended, found := w.ended[selector]; found {
 			w.gaps.add(time.Since(ended))
 		}
-		response.Body = &body{ReadCloser: response.Body, over: sync.OnceFunc(func() {
+		response.Body = &notifyingBody{ReadCloser: response.Body, onEnd: sync.OnceFunc(func() {
 			w.lock.Lock()
 			defer w.lock.Unlock()
 			w.ended[selector] = time.Now()
@@ -250,15 +250,15 @@ func (w *watched) wrap(next http.RoundTripper) http.RoundTripper {
 	})
 }
 
-type body struct {
+type notifyingBody struct {
 	io.ReadCloser
-	over func()
+	onEnd func()
 }
 
-func (b *body) Read(p []byte) (int, error) {
+func (b *notifyingBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err != nil {
-		b.over()
+		b.onEnd()
 	}
 	return n, err
 }

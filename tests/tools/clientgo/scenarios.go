@@ -56,10 +56,10 @@ func clientset(config *rest.Config) *kubernetes.Clientset {
 // `restart` and continues when it reads a line from stdin.
 func informer(ctx context.Context, config *rest.Config, seen *requests) {
 	events := make(chan string, 100)
-	tell := func(what string, obj any) {
+	emit := func(eventType string, obj any) {
 		o := obj.(*unstructured.Unstructured)
 		value, _, _ := unstructured.NestedString(o.Object, "data", "value")
-		events <- fmt.Sprintf("%s %s=%s", what, o.GetName(), value)
+		events <- fmt.Sprintf("%s %s=%s", eventType, o.GetName(), value)
 	}
 	dynamicClient, err := dynamic.NewForConfig(config)
 	must(err)
@@ -67,9 +67,9 @@ func informer(ctx context.Context, config *rest.Config, seen *requests) {
 		func(o *metav1.ListOptions) { o.LabelSelector = "by=clientgo" })
 	shared := factory.ForResource(configMaps).Informer()
 	_, err = shared.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc:    func(obj any) { tell("added", obj) },
-		UpdateFunc: func(_, obj any) { tell("updated", obj) },
-		DeleteFunc: func(obj any) { tell("deleted", obj) },
+		AddFunc:    func(obj any) { emit("added", obj) },
+		UpdateFunc: func(_, obj any) { emit("updated", obj) },
+		DeleteFunc: func(obj any) { emit("deleted", obj) },
 	})
 	must(err)
 	client := clientset(config).CoreV1().ConfigMaps(namespace)
@@ -115,19 +115,19 @@ func next(ctx context.Context, events <-chan string) string {
 // typed writes and reads through a typed clientset that speaks protobuf.
 func typed(ctx context.Context, config *rest.Config, seen *requests) {
 	client := clientset(config).CoreV1()
-	made, err := client.ConfigMaps(namespace).Create(ctx, configMap("typed", "1"), metav1.CreateOptions{})
+	created, err := client.ConfigMaps(namespace).Create(ctx, configMap("typed", "1"), metav1.CreateOptions{})
 	must(err)
-	fmt.Println("created", made.Name, made.Data, "with a uid:", made.UID != "")
-	_, err = client.ConfigMaps(namespace).Create(ctx, made, metav1.CreateOptions{})
+	fmt.Println("created", created.Name, created.Data, "with a uid:", created.UID != "")
+	_, err = client.ConfigMaps(namespace).Create(ctx, created, metav1.CreateOptions{})
 	fmt.Println("with a revision:", err)
 	_, err = client.ConfigMaps(namespace).Create(ctx, configMap("typed", "1"), metav1.CreateOptions{})
 	fmt.Println("again:", err, apierrors.IsAlreadyExists(err))
-	newer := made.DeepCopy()
+	newer := created.DeepCopy()
 	newer.Data["value"] = "2"
 	newer, err = client.ConfigMaps(namespace).Update(ctx, newer, metav1.UpdateOptions{})
 	must(err)
-	fmt.Println("updated", newer.Data, "same uid:", newer.UID == made.UID)
-	_, err = client.ConfigMaps(namespace).Update(ctx, made, metav1.UpdateOptions{})
+	fmt.Println("updated", newer.Data, "same uid:", newer.UID == created.UID)
+	_, err = client.ConfigMaps(namespace).Update(ctx, created, metav1.UpdateOptions{})
 	fmt.Println("from an old revision: conflict", apierrors.IsConflict(err))
 	secret := &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "typed-"}, StringData: map[string]string{"k": "v"},
@@ -144,7 +144,7 @@ func typed(ctx context.Context, config *rest.Config, seen *requests) {
 	fmt.Println("answers not in protobuf:", seen.take("application/json"))
 }
 
-// leases lets two candidates lead one after the other.
+// leases runs leader election for two candidates, one after the other.
 func leases(ctx context.Context, config *rest.Config, _ *requests) {
 	client := clientset(config)
 	for _, name := range []string{"first", "second"} {
@@ -158,8 +158,8 @@ func leases(ctx context.Context, config *rest.Config, _ *requests) {
 			Lock: lock, ReleaseOnCancel: true, Name: name,
 			LeaseDuration: 15 * time.Second, RenewDeadline: 10 * time.Second, RetryPeriod: time.Second,
 			Callbacks: leaderelection.LeaderCallbacks{
-				// A candidate that stops while its first renewal is under way cannot release.
-				OnStartedLeading: func(context.Context) { fmt.Println(name, "leads:", renewed(ctx, client)); stop() },
+				// A candidate that stops during its first renewal cannot release the lease.
+				OnStartedLeading: func(context.Context) { fmt.Println(name, "leads:", waitForRenewal(ctx, client)); stop() },
 				OnStoppedLeading: func() { fmt.Println(name, "stopped") },
 			},
 		})
@@ -169,8 +169,8 @@ func leases(ctx context.Context, config *rest.Config, _ *requests) {
 	fmt.Println("released:", holder(lease))
 }
 
-// renewed waits for a renewal and returns the lease holder.
-func renewed(ctx context.Context, client *kubernetes.Clientset) string {
+// waitForRenewal waits for a renewal and returns the lease holder.
+func waitForRenewal(ctx context.Context, client *kubernetes.Clientset) string {
 	for {
 		lease, err := client.CoordinationV1().Leases(namespace).Get(ctx, "clientgo", metav1.GetOptions{})
 		must(err)
@@ -248,7 +248,7 @@ func pages(ctx context.Context, config *rest.Config, _ *requests) {
 		_, err := client.Create(ctx, configMap(fmt.Sprintf("page-%d", i), "1"), metav1.CreateOptions{})
 		must(err)
 	}
-	between := 0
+	nPages := 0
 	chunks := pager.New(func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 		list, err := client.List(ctx, options)
 		must(err)
@@ -257,8 +257,8 @@ func pages(ctx context.Context, config *rest.Config, _ *requests) {
 			names = append(names, item.Name)
 		}
 		fmt.Println("chunk", names, "continues:", list.Continue != "")
-		between++
-		_, err = client.Create(ctx, configMap(fmt.Sprintf("page-9-%d", between), "1"), metav1.CreateOptions{})
+		nPages++
+		_, err = client.Create(ctx, configMap(fmt.Sprintf("page-9-%d", nPages), "1"), metav1.CreateOptions{})
 		must(err)
 		return list, nil
 	})

@@ -1,7 +1,7 @@
-// fairload measures the latency of 50 quiet tenants on an idle server, and then next to a tenant
-// that sends requests as fast as it can. It starts its own server on 127.0.0.1.
+// fairload measures the latency of 50 quiet tenants on an idle server, and then while another
+// tenant sends requests as fast as it can. It starts its own server on 127.0.0.1.
 //
-// Usage: fairload [flags] <ferroplane> [flags of start]
+// Usage: fairload [flags] <ferroplane> [flags for `ferroplane start`]
 //
 // With -compare, it compares the CPU use of builds or flags instead:
 // fairload -compare old "new --some-flag"
@@ -28,10 +28,10 @@ const nQuiet, nObjects = 50, 3000
 
 var (
 	duration    = flag.Duration("duration", 20*time.Second, "how long each measurement takes")
-	concurrency = flag.Int("concurrency", 256, "concurrent requests of the busy tenant")
-	floods      = flag.String("floods", "get,list,create", "what the busy tenant sends")
+	concurrency = flag.Int("concurrency", 256, "number of concurrent requests from the busy tenant")
+	floods      = flag.String("floods", "get,list,create", "comma-separated request types that the busy tenant sends")
 	compareCPU  = flag.Bool("compare", false, "compare the CPU time per request of several servers")
-	floodURL    = flag.String("flood-server", "", "internal: be the busy tenant of this server")
+	floodURL    = flag.String("flood-server", "", "internal: run as the busy tenant against this server URL")
 	configMap   = `{"metadata":{%s},"data":{"k":"` + strings.Repeat("x", 400) + `"}}`
 )
 
@@ -182,7 +182,8 @@ func (r *results) record(t tenant, kind string) {
 	r.latencies = append(r.latencies, took)
 }
 
-// measure lets each tenant send two requests a second. Every fifth one is a write.
+// measure sends two requests per second for each tenant and prints the latency. On average, one in
+// five is a write.
 func measure(label string, tenants []tenant) {
 	r, end := results{codes: map[int]int{}}, time.Now().Add(*duration)
 	var all sync.WaitGroup

@@ -56,7 +56,7 @@ func readTests(path string) ([]test, error) {
 	for lines.Scan() {
 		columns := strings.Split(lines.Text(), "\t")
 		if len(columns) < 2 {
-			return nil, fmt.Errorf("%s: a line without two columns: %q", path, lines.Text())
+			return nil, fmt.Errorf("%s: line has fewer than two columns: %q", path, lines.Text())
 		}
 		tests = append(tests, test{columns[0], columns[1]})
 	}
@@ -93,7 +93,7 @@ func report(results io.Writer, spec ginkgo.SpecReport) error {
 }
 
 func main() {
-	table := flag.String("tests", "", "table of the tests to run: file, text, anything")
+	table := flag.String("tests", "", "TSV file of the tests to run; the first two columns are file and description")
 	path := flag.String("results", "/dev/stdout", "file for the results")
 	config.CopyFlags(config.Flags, flag.CommandLine)
 	framework.RegisterCommonFlags(flag.CommandLine)

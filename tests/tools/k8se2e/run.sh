@@ -5,7 +5,7 @@
 set -u
 mkdir -p "$OUT"
 
-stop() { # Ends the server that this script has started.
+stop() { # Stops the server that this script started.
   [ -z "${server:-}" ] || { kill "$server" 2>/dev/null; wait "$server" 2>/dev/null; }
   rm -rf "${root:-}"
 }
@@ -21,7 +21,7 @@ if [ -z "${KUBECONFIG:-}" ]; then
   tries=0
   until curl -skf "https://127.0.0.1:$port/readyz" >/dev/null; do
     tries=$((tries + 1))
-    [ $tries -lt 300 ] || { echo "the server does not start: $OUT/server.log"; exit 1; }
+    [ $tries -lt 300 ] || { echo "the server did not start; see $OUT/server.log"; exit 1; }
     sleep 0.1
   done
   export KUBECONFIG="$root/admin.kubeconfig"
@@ -39,11 +39,11 @@ fi
 awk -F'\t' '
   NR == FNR { if (FNR > 1) want[$1 "\t" $2] = $3; next }
   { sub(/( \[[^]]*\])+$/, "", $3); name = $2 "\t" $3; count[$1]++; ran[name] = 1
-    if (want[name] != tolower($1)) { print $1 " " name " " $5; otherwise = 1 } }
+    if (want[name] != tolower($1)) { print $1 " " name " " $5; differs = 1 } }
   END {
-    for (name in want) if (!(name in ran) && want[name] != "not run") { print "MISSING " name; otherwise = 1 }
+    for (name in want) if (!(name in ran) && want[name] != "not run") { print "MISSING " name; differs = 1 }
     printf "%d passed, %d failed, %d skipped: ", count["PASS"], count["FAIL"], count["SKIP"]
-    exit otherwise }' "$TABLE" "$OUT/results.tsv"
+    exit differs }' "$TABLE" "$OUT/results.tsv"
 code=$?
 echo "$OUT"
 exit $code

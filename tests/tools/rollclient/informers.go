@@ -17,17 +17,17 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// startWait is how long the informers may take to sync.
-const startWait = 5 * time.Minute
+// syncTimeout is how long the informers may take to sync.
+const syncTimeout = 5 * time.Minute
 
 // informer is a shared informer that checks its events against the write counter in each object.
 type informer struct {
-	id      int
-	place   place
-	records *records
+	id         int
+	collection collection
+	records    *records
 
 	lock sync.Mutex
-	// The last counter of each existing object, and the deleted objects.
+	// The last write counter seen for each existing object, and the names of deleted objects.
 	live    map[string]int64
 	deleted map[string]bool
 	nEvents int64
@@ -36,34 +36,34 @@ type informer struct {
 	ended time.Time
 }
 
-func startInformers(ctx context.Context, config *rest.Config, places []place, first, n int, records *records) []*informer {
+func startInformers(ctx context.Context, config *rest.Config, collections []collection, first, n int, records *records) []*informer {
 	var all []*informer
 	var hasSynced []cache.InformerSynced
 	for id := first; id < first+n; id++ {
 		i := &informer{
-			id: id, place: places[id%len(places)], records: records,
+			id: id, collection: collections[id%len(collections)], records: records,
 			live: map[string]int64{}, deleted: map[string]bool{},
 		}
-		own := in(config, i.place.workspace)
-		own.Wrap(i.wrap)
-		client, err := dynamic.NewForConfig(own)
+		scoped := workspaceConfig(config, i.collection.workspace)
+		scoped.Wrap(i.wrap)
+		client, err := dynamic.NewForConfig(scoped)
 		must(err)
-		shared := dynamicinformer.NewFilteredDynamicInformer(client, i.place.kind.gvr, i.place.namespace, 0,
+		shared := dynamicinformer.NewFilteredDynamicInformer(client, i.collection.kind.gvr, i.collection.namespace, 0,
 			cache.Indexers{}, func(o *metav1.ListOptions) { o.LabelSelector = label + "=load" }).Informer()
 		_, err = shared.AddEventHandler(cache.ResourceEventHandlerFuncs{
-			AddFunc:    func(obj any) { i.changed("added", obj) },
-			UpdateFunc: func(_, obj any) { i.changed("updated", obj) },
-			DeleteFunc: i.gone,
+			AddFunc:    func(obj any) { i.onChange("added", obj) },
+			UpdateFunc: func(_, obj any) { i.onChange("updated", obj) },
+			DeleteFunc: i.onDelete,
 		})
 		must(err)
 		go shared.RunWithContext(ctx)
 		all = append(all, i)
 		hasSynced = append(hasSynced, shared.HasSynced)
 	}
-	waiting, cancel := context.WithTimeout(ctx, startWait)
+	syncCtx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	if !cache.WaitForCacheSync(waiting.Done(), hasSynced...) {
-		must(fmt.Errorf("the informers have not synced in %v", startWait))
+	if !cache.WaitForCacheSync(syncCtx.Done(), hasSynced...) {
+		must(fmt.Errorf("the informers did not sync within %v", syncTimeout))
 	}
 	for _, i := range all {
 		i.lock.Lock()
@@ -73,70 +73,70 @@ func startInformers(ctx context.Context, config *rest.Config, places []place, fi
 	return all
 }
 
-func (i *informer) changed(what string, obj any) {
-	name, count := counted(obj.(*unstructured.Unstructured))
+func (i *informer) onChange(eventType string, obj any) {
+	name, count := nameAndCount(obj.(*unstructured.Unstructured))
 	i.lock.Lock()
 	defer i.lock.Unlock()
 	i.nEvents++
-	last, there := i.live[name]
+	last, exists := i.live[name]
 	switch {
 	case i.deleted[name]:
-		i.fault("repeated", "%s %s=%d after its deletion", what, name, count)
+		i.reportProblem("repeated", "%s %s=%d after its deletion", eventType, name, count)
 	case count <= last:
-		i.fault("repeated", "%s %s=%d after %d", what, name, count, last)
-	case count != last+1 || (what == "added") == there:
-		i.fault("missed", "%s %s=%d after %d", what, name, count, last)
+		i.reportProblem("repeated", "%s %s=%d after %d", eventType, name, count, last)
+	case count != last+1 || (eventType == "added") == exists:
+		i.reportProblem("missed", "%s %s=%d after %d", eventType, name, count, last)
 	}
 	i.live[name] = count
 }
 
-func (i *informer) gone(obj any) {
+func (i *informer) onDelete(obj any) {
 	i.lock.Lock()
 	defer i.lock.Unlock()
 	i.nEvents++
 	if unknown, isUnknown := obj.(cache.DeletedFinalStateUnknown); isUnknown {
-		i.fault("missed", "the deletion of %s", unknown.Key)
+		i.reportProblem("missed", "the deletion of %s", unknown.Key)
 		return
 	}
-	name, count := counted(obj.(*unstructured.Unstructured))
+	name, count := nameAndCount(obj.(*unstructured.Unstructured))
 	switch last := i.live[name]; {
 	case i.deleted[name]:
-		i.fault("repeated", "the deletion of %s", name)
+		i.reportProblem("repeated", "the deletion of %s", name)
 	case count != last:
-		i.fault("missed", "deleted %s=%d after %d", name, count, last)
+		i.reportProblem("missed", "deleted %s=%d after %d", name, count, last)
 	}
 	delete(i.live, name)
 	i.deleted[name] = true
 }
 
-// counted returns an object's name and write counter, which starts at 1.
-func counted(o *unstructured.Unstructured) (string, int64) {
+// nameAndCount returns an object's name and write counter, which starts at 1.
+func nameAndCount(o *unstructured.Unstructured) (string, int64) {
 	count, err := strconv.ParseInt(o.GetAnnotations()[annotation], 10, 64)
 	must(err)
 	return o.GetName(), count
 }
 
-func (i *informer) fault(kind, format string, args ...any) {
+func (i *informer) reportProblem(kind, format string, args ...any) {
 	i.records.put(record{
-		T: kind, At: micros(time.Now()), Informer: i.id, Place: i.place.String(), What: fmt.Sprintf(format, args...),
+		T: kind, At: micros(time.Now()), Informer: i.id, Place: i.collection.String(), What: fmt.Sprintf(format, args...),
 	})
 }
 
-func (i *informer) tellSeen() {
+func (i *informer) reportEventCount() {
 	i.lock.Lock()
 	defer i.lock.Unlock()
-	i.records.put(record{T: "saw", Informer: i.id, Place: i.place.String(), N: i.nEvents})
+	i.records.put(record{T: "saw", Informer: i.id, Place: i.collection.String(), N: i.nEvents})
 }
 
 // wrap observes the informer's requests, to record relists and the time without an open watch.
 func (i *informer) wrap(next http.RoundTripper) http.RoundTripper {
 	return roundTrip(func(request *http.Request) (*http.Response, error) {
 		query := request.URL.Query()
-		began := time.Now()
+		start := time.Now()
 		if query.Get("watch") == "" || query.Get("sendInitialEvents") == "true" {
 			i.lock.Lock()
 			if i.synced {
-				i.records.put(record{T: "relist", At: micros(began), Informer: i.id, Place: i.place.String()})
+				i.records.put(record{T: "relist", At: micros(start), Informer: i.id, Place: i.collection.String()})
 			}
 			i.lock.Unlock()
 		}
@@ -145,16 +145,16 @@ func (i *informer) wrap(next http.RoundTripper) http.RoundTripper {
 			return response, err
 		}
 		if failure := failure(response, err); failure != "" {
-			i.records.put(record{T: "request", At: micros(began), Us: time.Since(began).Microseconds(), Verb: "watch", Error: failure})
+			i.records.put(record{T: "request", At: micros(start), Us: time.Since(start).Microseconds(), Verb: "watch", Error: failure})
 			return response, err
 		}
-		i.opened()
-		response.Body = &noted{ReadCloser: response.Body, end: i.watchEnded}
+		i.watchOpened()
+		response.Body = &notifyingBody{ReadCloser: response.Body, onEnd: i.watchEnded}
 		return response, err
 	})
 }
 
-func (i *informer) opened() {
+func (i *informer) watchOpened() {
 	i.lock.Lock()
 	defer i.lock.Unlock()
 	if !i.ended.IsZero() {
@@ -169,23 +169,23 @@ func (i *informer) watchEnded() {
 	i.ended = time.Now()
 }
 
-// noted is a response body that reports once when it ends, fails or is closed.
-type noted struct {
+// notifyingBody is a response body that reports once when it ends, fails or is closed.
+type notifyingBody struct {
 	io.ReadCloser
-	once sync.Once
-	end  func()
+	once  sync.Once
+	onEnd func()
 }
 
-func (n *noted) Read(p []byte) (int, error) {
+func (n *notifyingBody) Read(p []byte) (int, error) {
 	read, err := n.ReadCloser.Read(p)
 	if err != nil {
-		n.once.Do(n.end)
+		n.once.Do(n.onEnd)
 	}
 	return read, err
 }
 
-func (n *noted) Close() error {
-	n.once.Do(n.end)
+func (n *notifyingBody) Close() error {
+	n.once.Do(n.onEnd)
 	return n.ReadCloser.Close()
 }
 

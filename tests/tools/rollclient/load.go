@@ -23,9 +23,9 @@ import (
 const (
 	label      = "rolls"
 	annotation = "rolls.ferroplane.dev/count"
-	// lives is how often an object is written before it is deleted.
-	lives = 4
-	// inFlightMax is the maximum number of requests that wait for a response.
+	// writesPerObject is the number of times an object is written before it is deleted.
+	writesPerObject = 4
+	// inFlightMax is the maximum number of requests in flight.
 	inFlightMax    = 100
 	requestTimeout = 30 * time.Second
 	textBytes      = 300
@@ -44,37 +44,37 @@ var kinds = []kind{
 
 // object is an existing object. The goroutine that takes it from the pool owns it.
 type object struct {
-	place   int
-	current *unstructured.Unstructured
-	count   int64
+	collection int
+	current    *unstructured.Unstructured
+	count      int64
 }
 
 type load struct {
-	places  []place
-	clients map[string]dynamic.Interface
-	name    string
-	records *records
-	pool    chan *object
-	made    atomic.Int64
-	// Writes that were acknowledged, by place.
+	collections []collection
+	clients     map[string]dynamic.Interface
+	name        string
+	records     *records
+	pool        chan *object
+	nCreated    atomic.Int64
+	// The number of acknowledged writes to each collection.
 	written []atomic.Int64
 	done    chan struct{}
 	running sync.WaitGroup
 }
 
-func startLoad(config *rest.Config, places []place, name string, rate int, records *records) *load {
+func startLoad(config *rest.Config, collections []collection, name string, rate int, records *records) *load {
 	l := &load{
-		places: places, clients: map[string]dynamic.Interface{}, name: name, records: records,
-		pool: make(chan *object, 10*inFlightMax), written: make([]atomic.Int64, len(places)),
+		collections: collections, clients: map[string]dynamic.Interface{}, name: name, records: records,
+		pool: make(chan *object, 10*inFlightMax), written: make([]atomic.Int64, len(collections)),
 		done: make(chan struct{}),
 	}
-	for _, place := range places {
-		if l.clients[place.workspace] == nil {
-			own := in(config, place.workspace)
-			own.Wrap(countTries)
-			client, err := dynamic.NewForConfig(own)
+	for _, collection := range collections {
+		if l.clients[collection.workspace] == nil {
+			scoped := workspaceConfig(config, collection.workspace)
+			scoped.Wrap(countTries)
+			client, err := dynamic.NewForConfig(scoped)
 			must(err)
-			l.clients[place.workspace] = client
+			l.clients[collection.workspace] = client
 		}
 	}
 	l.running.Add(1)
@@ -90,7 +90,7 @@ func (l *load) run(rate int) {
 	}
 	ticks := time.NewTicker(time.Second / time.Duration(rate))
 	defer ticks.Stop()
-	slots := make(chan struct{}, inFlightMax)
+	inFlight := make(chan struct{}, inFlightMax)
 	for n := 0; ; n++ {
 		select {
 		case <-l.done:
@@ -98,7 +98,7 @@ func (l *load) run(rate int) {
 		case <-ticks.C:
 		}
 		select {
-		case slots <- struct{}{}:
+		case inFlight <- struct{}{}:
 		default:
 			l.records.put(record{T: "late", At: micros(time.Now())})
 			continue
@@ -106,7 +106,7 @@ func (l *load) run(rate int) {
 		l.running.Add(1)
 		go func() {
 			defer l.running.Done()
-			defer func() { <-slots }()
+			defer func() { <-inFlight }()
 			switch n % 4 {
 			case 0, 2:
 				l.write(n)
@@ -123,8 +123,8 @@ func (l *load) run(rate int) {
 func (l *load) stop() {
 	close(l.done)
 	l.running.Wait()
-	for at := range l.written {
-		l.records.put(record{T: "wrote", Place: l.places[at].String(), N: l.written[at].Load()})
+	for index := range l.written {
+		l.records.put(record{T: "wrote", Place: l.collections[index].String(), N: l.written[index].Load()})
 	}
 }
 
@@ -132,7 +132,7 @@ func (l *load) stop() {
 func (l *load) write(n int) {
 	select {
 	case o := <-l.pool:
-		if o.count < lives {
+		if o.count < writesPerObject {
 			l.update(o)
 		} else {
 			l.delete(o)
@@ -143,48 +143,48 @@ func (l *load) write(n int) {
 }
 
 func (l *load) create(n int) {
-	at := int(l.made.Add(1)) % len(l.places)
-	place := l.places[at]
+	index := int(l.nCreated.Add(1)) % len(l.collections)
+	collection := l.collections[index]
 	o := &unstructured.Unstructured{Object: map[string]any{
-		"apiVersion": place.kind.gvr.GroupVersion().String(), "kind": place.kind.name,
+		"apiVersion": collection.kind.gvr.GroupVersion().String(), "kind": collection.kind.name,
 		"metadata": map[string]any{
 			"name":   fmt.Sprintf("%s-%d", l.name, n),
 			"labels": map[string]any{label: "load"}, "annotations": map[string]any{annotation: "1"},
 		},
 		"data": map[string]any{"text": strings.Repeat("x", textBytes)},
 	}}
-	var made *unstructured.Unstructured
-	if l.do("create", at, func(ctx context.Context) (err error) {
-		made, err = l.resource(at).Create(ctx, o, metav1.CreateOptions{})
+	var stored *unstructured.Unstructured
+	if l.do("create", index, func(ctx context.Context) (err error) {
+		stored, err = l.resource(index).Create(ctx, o, metav1.CreateOptions{})
 		return err
 	}) {
-		l.put(&object{at, made, 1})
+		l.put(&object{index, stored, 1})
 	}
 }
 
 func (l *load) update(o *object) {
 	next := o.current.DeepCopy()
 	next.SetAnnotations(map[string]string{annotation: strconv.FormatInt(o.count+1, 10)})
-	var made *unstructured.Unstructured
-	if l.do("update", o.place, func(ctx context.Context) (err error) {
-		made, err = l.resource(o.place).Update(ctx, next, metav1.UpdateOptions{})
+	var stored *unstructured.Unstructured
+	if l.do("update", o.collection, func(ctx context.Context) (err error) {
+		stored, err = l.resource(o.collection).Update(ctx, next, metav1.UpdateOptions{})
 		return err
 	}) {
-		l.put(&object{o.place, made, o.count + 1})
+		l.put(&object{o.collection, stored, o.count + 1})
 	}
 }
 
 func (l *load) delete(o *object) {
-	l.do("delete", o.place, func(ctx context.Context) error {
-		return l.resource(o.place).Delete(ctx, o.current.GetName(), metav1.DeleteOptions{})
+	l.do("delete", o.collection, func(ctx context.Context) error {
+		return l.resource(o.collection).Delete(ctx, o.current.GetName(), metav1.DeleteOptions{})
 	})
 }
 
 func (l *load) get() {
 	select {
 	case o := <-l.pool:
-		l.do("get", o.place, func(ctx context.Context) error {
-			got, err := l.resource(o.place).Get(ctx, o.current.GetName(), metav1.GetOptions{})
+		l.do("get", o.collection, func(ctx context.Context) error {
+			got, err := l.resource(o.collection).Get(ctx, o.current.GetName(), metav1.GetOptions{})
 			if err == nil && got.GetResourceVersion() != o.current.GetResourceVersion() {
 				return errors.New("stale read after an acknowledged write")
 			}
@@ -197,9 +197,9 @@ func (l *load) get() {
 }
 
 func (l *load) list(n int) {
-	at := n / 4 % len(l.places)
-	l.do("list", at, func(ctx context.Context) error {
-		_, err := l.resource(at).List(ctx, metav1.ListOptions{LabelSelector: label + "=load"})
+	index := n / 4 % len(l.collections)
+	l.do("list", index, func(ctx context.Context) error {
+		_, err := l.resource(index).List(ctx, metav1.ListOptions{LabelSelector: label + "=load"})
 		return err
 	})
 }
@@ -212,20 +212,20 @@ func (l *load) put(o *object) {
 	}
 }
 
-func (l *load) resource(at int) dynamic.ResourceInterface {
-	place := l.places[at]
-	return l.clients[place.workspace].Resource(place.kind.gvr).Namespace(place.namespace)
+func (l *load) resource(index int) dynamic.ResourceInterface {
+	collection := l.collections[index]
+	return l.clients[collection.workspace].Resource(collection.kind.gvr).Namespace(collection.namespace)
 }
 
 // do sends and records one request, and reports whether it succeeded.
-func (l *load) do(verb string, at int, send func(context.Context) error) bool {
+func (l *load) do(verb string, index int, send func(context.Context) error) bool {
 	tries := &tries{}
 	ctx, cancel := context.WithTimeout(context.WithValue(context.Background(), triesKey{}, tries), requestTimeout)
 	defer cancel()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { tries.connections.Add(1) }})
-	began := time.Now()
+	start := time.Now()
 	err := send(ctx)
-	r := record{T: "request", At: micros(began), Us: time.Since(began).Microseconds(), Verb: verb, Place: l.places[at].String()}
+	r := record{T: "request", At: micros(start), Us: time.Since(start).Microseconds(), Verb: verb, Place: l.collections[index].String()}
 	r.Retries = max(tries.requests.Load(), tries.connections.Load(), 1) - 1
 	if err != nil {
 		r.Error = err.Error()
@@ -233,7 +233,7 @@ func (l *load) do(verb string, at int, send func(context.Context) error) bool {
 		write := verb == "create" || verb == "update" || verb == "delete"
 		r.Unsure = write && !errors.As(err, &status)
 	} else if verb != "get" && verb != "list" {
-		l.written[at].Add(1)
+		l.written[index].Add(1)
 	}
 	l.records.put(r)
 	return err == nil

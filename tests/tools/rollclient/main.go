@@ -2,7 +2,7 @@
 //
 //	rollclient --kubeconfig <file> --workspaces root:a,root:b --namespaces 5 --informers 125 --rate 50
 //
-// It writes the records of tests/rolls/src/records.rs to stdout as JSON lines. After "ready", it
+// It writes records (see tests/rolls/src/records.rs) to stdout as JSON lines. After "ready", it
 // waits on stdin for "go", "stop" (stop writing) and "end".
 package main
 
@@ -21,14 +21,14 @@ import (
 )
 
 func main() {
-	kubeconfig := flag.String("kubeconfig", "", "how the server is reached")
-	workspaces := flag.String("workspaces", "", "paths of workspaces, with commas")
-	namespaces := flag.Int("namespaces", 1, "namespaces n0, n1, ... in each workspace")
-	nInformers := flag.Int("informers", 0, "informers")
-	first := flag.Int("first", 0, "the place of the first informer")
-	rate := flag.Int("rate", 0, "requests a second, half of them writes")
-	name := flag.String("name", "go", "what names of objects begin with")
-	http1 := flag.Bool("http1", false, "speak HTTP/1.1, not HTTP/2")
+	kubeconfig := flag.String("kubeconfig", "", "path to the kubeconfig file")
+	workspaces := flag.String("workspaces", "", "comma-separated workspace paths")
+	namespaces := flag.Int("namespaces", 1, "number of namespaces (n0, n1, ...) in each workspace")
+	nInformers := flag.Int("informers", 0, "number of informers")
+	first := flag.Int("first", 0, "ID of the first informer; an informer's ID selects its collection")
+	rate := flag.Int("rate", 0, "requests per second, half of them writes")
+	name := flag.String("name", "go", "prefix for object names")
+	http1 := flag.Bool("http1", false, "use HTTP/1.1 instead of HTTP/2")
 	flag.Parse()
 
 	// Relists and failed watches are already reported as records, so silence klog.
@@ -40,65 +40,66 @@ func main() {
 		config.NextProtos = []string{"http/1.1"}
 	}
 	records := startRecords()
-	places := places(strings.Split(*workspaces, ","), *namespaces)
+	collections := collections(strings.Split(*workspaces, ","), *namespaces)
 	ctx, cancel := context.WithCancel(context.Background())
 	commands := bufio.NewScanner(os.Stdin)
 
-	all := startInformers(ctx, config, places, *first, *nInformers, records)
+	all := startInformers(ctx, config, collections, *first, *nInformers, records)
 	records.put(record{T: "ready"})
 	await(commands, "go")
-	load := startLoad(config, places, *name, *rate, records)
+	load := startLoad(config, collections, *name, *rate, records)
 	await(commands, "stop")
 	load.stop()
 	records.put(record{T: "stopped"})
 	await(commands, "end")
 	for _, informer := range all {
-		informer.tellSeen()
+		informer.reportEventCount()
 	}
 	records.put(record{T: "ended"})
 	records.flush()
 	cancel()
 }
 
-// place is where objects are written and watched: a workspace, a namespace and one of two kinds.
-type place struct {
+// collection identifies the objects of one kind in one namespace of a workspace.
+type collection struct {
 	workspace, namespace string
 	kind                 kind
 }
 
-// places returns the same order in all clients: by workspace, then namespace, then kind.
-func places(workspaces []string, nNamespaces int) []place {
-	var all []place
+// collections lists all collections, ordered by kind, then namespace, then workspace. The order
+// must match tests/rolls/src/collections.rs.
+func collections(workspaces []string, nNamespaces int) []collection {
+	var all []collection
 	for _, kind := range kinds {
 		for n := range nNamespaces {
 			for _, workspace := range workspaces {
-				all = append(all, place{workspace, fmt.Sprintf("n%d", n), kind})
+				all = append(all, collection{workspace, fmt.Sprintf("n%d", n), kind})
 			}
 		}
 	}
 	return all
 }
 
-func (p place) String() string {
+func (p collection) String() string {
 	return p.workspace + "/" + p.namespace + "/" + p.kind.gvr.Resource
 }
 
-// in returns a copy of config for a workspace. All copies share one transport.
-func in(config *rest.Config, workspace string) *rest.Config {
+// workspaceConfig returns a copy of config for a workspace. All copies share one transport.
+func workspaceConfig(config *rest.Config, workspace string) *rest.Config {
 	config = rest.CopyConfig(config)
-	config.Host = strings.TrimRight(clusterless(config.Host), "/") + "/clusters/" + workspace
+	config.Host = strings.TrimRight(baseURL(config.Host), "/") + "/clusters/" + workspace
 	return config
 }
 
-// clusterless removes the /clusters/ suffix from a kubeconfig's URL.
-func clusterless(host string) string {
+// baseURL removes the /clusters/ suffix from a kubeconfig's URL.
+func baseURL(host string) string {
 	before, _, _ := strings.Cut(host, "/clusters/")
 	return before
 }
 
 func await(commands *bufio.Scanner, command string) {
 	if !commands.Scan() || commands.Text() != command {
-		must(fmt.Errorf("want %q on stdin, not %q", command, commands.Text()))
+		must(fmt.Errorf("expected %q on stdin, got %q", command, commands.Text()))
 	}
 }
 

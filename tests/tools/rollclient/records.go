@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// flushEvery is how long records are buffered, to avoid one system call per request.
-const flushEvery = 200 * time.Millisecond
+// flushInterval is how long records are buffered, to avoid one system call per request.
+const flushInterval = 200 * time.Millisecond
 
 // record is one line of output. Times are in microseconds, and timestamps use the Unix epoch.
 type record struct {
@@ -24,7 +24,7 @@ type record struct {
 	Unsure bool `json:"unsure,omitempty"`
 	// The number of automatic retries by client-go or net/http.
 	Retries int64 `json:"retries,omitempty"`
-	// Only set for final reports, relists and errors.
+	// The collection, informer ID, event or write count, and problem description, where they apply.
 	Place    string `json:"place,omitempty"`
 	Informer int    `json:"informer,omitempty"`
 	N        int64  `json:"n,omitempty"`
@@ -40,15 +40,15 @@ func startRecords() *records {
 	r := &records{out: bufio.NewWriter(os.Stdout)}
 	go func() {
 		for {
-			time.Sleep(flushEvery)
+			time.Sleep(flushInterval)
 			r.flush()
 		}
 	}()
 	return r
 }
 
-func (r *records) put(one record) {
-	line, err := json.Marshal(one)
+func (r *records) put(rec record) {
+	line, err := json.Marshal(rec)
 	must(err)
 	r.lock.Lock()
 	defer r.lock.Unlock()

@@ -16,7 +16,7 @@ func writeDefinitions(out string) error {
 	definitions := openapi.GetOpenAPIDefinitions(func(name string) spec.Ref {
 		return spec.MustCreateRef(refPrefix + name)
 	})
-	kept := map[string]any{}
+	selected := map[string]any{}
 	for name, definition := range definitions {
 		if !strings.HasPrefix(name, "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.") {
 			continue
@@ -29,8 +29,8 @@ func writeDefinitions(out string) error {
 		if err := json.Unmarshal(data, &schema); err != nil {
 			return err
 		}
-		dropProse(schema)
-		kept[name] = schema
+		dropDescriptions(schema)
+		selected[name] = schema
 	}
-	return writeSchemas(out, kept)
+	return writeSchemas(out, selected)
 }

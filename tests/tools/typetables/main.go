@@ -1,11 +1,11 @@
-// Command typetables prints the Rust tables of crates/objects/fp-builtin/src/tables from the
-// published Go types of Kubernetes: facts only (tags, names, shapes), no code.
+// Command typetables generates the Rust tables in crates/objects/fp-builtin/src/tables from the
+// published Kubernetes Go types. It extracts only field tags, names and types, and copies no code.
 //
 //	go run . tables DIR          writes one .rs file per API package into DIR
-//	go run . samples OUT         writes objects with random content, as bytes and as JSON
+//	go run . samples OUT         writes objects with random content, as protobuf and as JSON
 //	go run . openapi OUT DOC...  collects the schemas of OpenAPI v3 documents, without
-//	                             descriptions, into one JSON file, a component per line
-//	go run . definitions OUT     writes the schemas of apiextensions.k8s.io/v1 likewise
+//	                             descriptions, into one JSON file, one component per line
+//	go run . definitions OUT     writes the schemas of apiextensions.k8s.io/v1 in the same format
 package main
 
 import (

@@ -27,7 +27,7 @@ func writeComponents(out string, documents []string) error {
 		}
 		for name, schema := range document.Components.Schemas {
 			if strings.HasPrefix(name, "io.k8s.") {
-				dropProse(schema)
+				dropDescriptions(schema)
 				components[name] = schema
 			}
 		}
@@ -53,19 +53,19 @@ func writeSchemas(out string, schemas map[string]any) error {
 	return os.WriteFile(out, text.Bytes(), 0o644)
 }
 
-// dropProse removes descriptions, but keeps properties that are named "description".
-func dropProse(schema any) {
+// dropDescriptions removes descriptions, but keeps properties that are named "description".
+func dropDescriptions(schema any) {
 	switch node := schema.(type) {
 	case map[string]any:
 		if _, isText := node["description"].(string); isText {
 			delete(node, "description")
 		}
 		for _, child := range node {
-			dropProse(child)
+			dropDescriptions(child)
 		}
 	case []any:
 		for _, child := range node {
-			dropProse(child)
+			dropDescriptions(child)
 		}
 	}
 }

@@ -71,7 +71,7 @@ var special = map[string]string{
 	"k8s.io/apimachinery/pkg/runtime.RawExtension":    "RawExtension",
 }
 
-// unions are the JSON schema types that JSON writes as one of two forms.
+// unions lists the apiextensions types that have more than one JSON representation.
 var unions = map[string]string{
 	"JSON":                         "Json",
 	"JSONSchemaPropsOrBool":        "SchemaOrBool",

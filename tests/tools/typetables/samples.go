@@ -23,8 +23,8 @@ const (
 	maxDepth       = 6
 )
 
-// writeSamples prints objects of every root with random content: the message's name, its wire form
-// in base64 and its JSON, separated by tabs. The same seed gives the same objects.
+// writeSamples writes random objects of every root type, using a fixed seed. Each line holds the
+// message name, the base64-encoded protobuf and the JSON, separated by tabs.
 func writeSamples(out string) error {
 	var text bytes.Buffer
 	fill := filler(rand.New(rand.NewSource(1)))
@@ -41,14 +41,14 @@ func writeSamples(out string) error {
 				return fmt.Errorf("%s: %w", typeName(t), err)
 			}
 			// Nil and empty may have the same encoding, so use the decoded object as the sample.
-			again := reflect.New(t)
-			if err := again.Interface().(interface{ Unmarshal([]byte) error }).Unmarshal(wire); err != nil {
+			decoded := reflect.New(t)
+			if err := decoded.Interface().(interface{ Unmarshal([]byte) error }).Unmarshal(wire); err != nil {
 				return fmt.Errorf("%s: %w", typeName(t), err)
 			}
-			if wire, err = again.Interface().(interface{ Marshal() ([]byte, error) }).Marshal(); err != nil {
+			if wire, err = decoded.Interface().(interface{ Marshal() ([]byte, error) }).Marshal(); err != nil {
 				return fmt.Errorf("%s: %w", typeName(t), err)
 			}
-			printed, err := json.Marshal(again.Interface())
+			printed, err := json.Marshal(decoded.Interface())
 			if err != nil {
 				return fmt.Errorf("%s: %w", typeName(t), err)
 			}

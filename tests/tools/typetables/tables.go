@@ -59,7 +59,7 @@ func (g *generator) message(t reflect.Type) error {
 		return nil
 	}
 	g.seen[t] = true
-	home, ok := packages[t.PkgPath()]
+	pkg, ok := packages[t.PkgPath()]
 	if !ok {
 		return fmt.Errorf("%s: package is not listed", typeName(t))
 	}
@@ -80,7 +80,7 @@ func (g *generator) message(t reflect.Type) error {
 		if err != nil {
 			return fmt.Errorf("%s.%s: %w", typeName(t), f.Name, err)
 		}
-		text, err := g.field(home.module, tag, i, f)
+		text, err := g.field(pkg.module, tag, i, f)
 		if err != nil {
 			return fmt.Errorf("%s.%s: %w", typeName(t), f.Name, err)
 		}
@@ -89,19 +89,19 @@ func (g *generator) message(t reflect.Type) error {
 	sort.Slice(rows, func(i, j int) bool { return rows[i].tag < rows[j].tag })
 	var out strings.Builder
 	fmt.Fprintf(&out, "pub static %s: Message = Message {\n    name: %q,\n    type_meta: %t,\n    fields: &[\n",
-		constant(t.Name()), home.prefix+t.Name(), typeMeta)
+		constant(t.Name()), pkg.prefix+t.Name(), typeMeta)
 	for _, r := range rows {
 		fmt.Fprintf(&out, "        %s,\n", r.text)
 	}
 	out.WriteString("    ],\n};\n\n")
-	if g.messages[home.module] == nil {
-		g.messages[home.module] = map[string]string{}
+	if g.messages[pkg.module] == nil {
+		g.messages[pkg.module] = map[string]string{}
 	}
-	g.messages[home.module][t.Name()] = out.String()
+	g.messages[pkg.module][t.Name()] = out.String()
 	return nil
 }
 
-// field prints one row with the constructor, tag, Go field index, JSON name and type.
+// field returns a table row with the constructor, tag, Go field index, JSON name and type.
 func (g *generator) field(module string, tag, position int, f reflect.StructField) (string, error) {
 	jsonName, jsonOptions, _ := strings.Cut(f.Tag.Get("json"), ",")
 	options := strings.Split(jsonOptions, ",")
@@ -173,7 +173,7 @@ func (g *generator) kind(module string, t reflect.Type) (string, error) {
 		g.uses[module][other] = true
 		return fmt.Sprintf("Message(&%s::%s)", other, constant(t.Name())), nil
 	}
-	return "", fmt.Errorf("no kind for %s", t)
+	return "", fmt.Errorf("unsupported field type %s", t)
 }
 
 func isBytes(t reflect.Type) bool {

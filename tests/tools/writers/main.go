@@ -1,4 +1,4 @@
-// A writer for tests/rolls with net/http over HTTP/2. See tests/rolls/src/writers.rs.
+// A write load generator that uses net/http over HTTP/2. See tests/rolls/src/writers.rs.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// A writer for tests/rolls with node:http2. See tests/rolls/src/writers.rs.
+// A write load generator that uses node:http2. See tests/rolls/src/writers.rs.
 
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
@@ -10,7 +10,8 @@ let session;
 let stopped = false;
 process.stdin.on("end", () => (stopped = true)).resume();
 
-// Resolves to the error, or to "". Node closes a session when it reads a GOAWAY.
+// Resolves to an error message, or "" on success. Reconnects if needed, because Node closes the
+// session when it receives a GOAWAY.
 function post() {
   if (!session || session.closed || session.destroyed) {
     session = connect(url.origin, { ca: readFileSync(env.CA) }).on("error", () => {});

@@ -1,4 +1,4 @@
-"""A writer for tests/rolls over HTTP/2, with httpx or libcurl. See tests/rolls/src/writers.rs."""
+"""An HTTP/2 write load generator that uses httpx or libcurl. See tests/rolls/src/writers.rs."""
 
 import asyncio
 import json

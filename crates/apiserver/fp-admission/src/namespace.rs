@@ -85,8 +85,9 @@ impl Plugin for NamespaceLifecycle {
             && IMMORTAL.contains(&attributes.name)
             && !(self.is_cluster_deleting)(attributes.cluster)
         {
-            let about = StatusSubject { group: "", resource: "namespaces", name: attributes.name };
-            return Err(Status::forbidden(about, "this namespace may not be deleted"));
+            let subject =
+                StatusSubject { group: "", resource: "namespaces", name: attributes.name };
+            return Err(Status::forbidden(subject, "this namespace may not be deleted"));
         }
         Ok(())
     }
@@ -94,11 +95,11 @@ impl Plugin for NamespaceLifecycle {
 
 fn terminating_error(attributes: &Attributes<'_>) -> Status {
     let (gr, namespace) = (&attributes.info.gr, attributes.namespace);
-    let about = StatusSubject { group: &gr.group, resource: &gr.resource, name: attributes.name };
-    let why = format!(
+    let subject = StatusSubject { group: &gr.group, resource: &gr.resource, name: attributes.name };
+    let reason = format!(
         "unable to create new content in namespace {namespace} because it is being terminated"
     );
-    let mut status = Status::forbidden(about, why);
+    let mut status = Status::forbidden(subject, reason);
     if let Some(details) = &mut status.details {
         details.causes.push(Cause {
             reason: "NamespaceTerminating".into(),

@@ -90,8 +90,8 @@ impl RbacEscalation {
         if aggregates(role) || attributes.old.is_some_and(aggregates) {
             // Aggregation can pull in any rule, so it requires all permissions.
             if self.confirm_no_escalation(attributes, role, &cluster_admin_rules()).await.is_err() {
-                let why = "must have cluster-admin privileges to use the aggregationRule";
-                return Err(Status::forbidden(about(attributes, role), why));
+                let reason = "must have cluster-admin privileges to use the aggregationRule";
+                return Err(Status::forbidden(subject(attributes, role), reason));
             }
         }
         Ok(())
@@ -162,20 +162,20 @@ impl RbacEscalation {
         let user = attributes.user;
         let described: BTreeSet<String> = compact(missing).iter().map(describe).collect();
         let described: Vec<String> = described.into_iter().collect();
-        let mut why = format!(
+        let mut reason = format!(
             "user {} (groups={}) is attempting to grant RBAC permissions not currently held:\n{}",
             fp_go::quote(&user.name),
             quote_list(&user.groups),
             described.join("\n")
         );
         if let Some(incomplete) = held.incomplete {
-            why.push_str(&format!("; resolution errors: [{incomplete}]"));
+            reason.push_str(&format!("; resolution errors: [{incomplete}]"));
         }
-        Err(Status::forbidden(about(attributes, object), why))
+        Err(Status::forbidden(subject(attributes, object), reason))
     }
 }
 
-fn about<'a>(attributes: &'a Attributes<'_>, object: &'a Object) -> StatusSubject<'a> {
+fn subject<'a>(attributes: &'a Attributes<'_>, object: &'a Object) -> StatusSubject<'a> {
     StatusSubject { group: GROUP, resource: &attributes.info.gr.resource, name: object.name() }
 }
 

@@ -198,7 +198,7 @@ fn rules<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Vec<Rule>,
     let values = Vec::deserialize(deserializer)?.into_iter().enumerate();
     values
         .map(|(n, value)| {
-            parse(value).map_err(|why| D::Error::custom(format!("rules[{n}]: {why}")))
+            parse(value).map_err(|reason| D::Error::custom(format!("rules[{n}]: {reason}")))
         })
         .collect()
 }

@@ -40,12 +40,12 @@ pub struct Origin<'a> {
     pub user_agent: &'a str,
 }
 
-/// The audit data of one request. Each buffer holds encoded JSON members, each preceded by a comma.
+/// The audit data of one request. Each buffer holds encoded JSON fields, each preceded by a comma.
 pub struct Record {
     auditor: Arc<Auditor>,
     config: RequestAuditConfig,
     received: OffsetDateTime,
-    members: Vec<u8>,
+    fields: Vec<u8>,
     /// `requestObject` and `responseObject`.
     objects: Vec<u8>,
     annotations: Vec<u8>,
@@ -70,8 +70,8 @@ impl Auditor {
         origin: &Origin<'_>,
     ) -> Option<Record> {
         let config = self.policy.evaluate(request)?;
-        let mut members = Vec::with_capacity(640);
-        let mut json = JsonWriter(&mut members);
+        let mut fields = Vec::with_capacity(640);
+        let mut json = JsonWriter(&mut fields);
         json.member("level", config.level.as_str()).member("auditID", origin.id);
         json.member("requestURI", origin.uri).member("verb", request.verb);
         json.key("user").user(request.user).member("userAgent", origin.user_agent);
@@ -83,7 +83,7 @@ impl Auditor {
             auditor: self.clone(),
             config,
             received: origin.received,
-            members,
+            fields,
             objects: Vec::new(),
             annotations: Vec::with_capacity(1024),
             has_response_object: false,
@@ -113,7 +113,7 @@ impl Record {
     }
 
     pub fn set_impersonated(&mut self, user: &User) {
-        JsonWriter(&mut self.members).key("impersonatedUser").user(user);
+        JsonWriter(&mut self.fields).key("impersonatedUser").user(user);
     }
 
     /// Adds Kubernetes' annotations for the decision and kcp's annotations for each check. As in
@@ -154,7 +154,7 @@ impl Record {
     /// Records the response code, and the error if the request failed.
     pub fn set_status(&mut self, code: u16, error: Option<&Status>) {
         self.is_expendable |= code == 429;
-        let mut json = JsonWriter(&mut self.members);
+        let mut json = JsonWriter(&mut self.fields);
         json.key("responseStatus").raw("{\"metadata\":{}");
         if let Some(error) = error {
             json.member("status", "Failure").member("message", &error.message);
@@ -178,7 +178,7 @@ impl Record {
         let encode = |out: &mut Vec<u8>, with_objects: bool| {
             let mut json = JsonWriter(out);
             json.raw(r#"{"kind":"Event","apiVersion":"audit.k8s.io/v1""#);
-            json.member("stage", stage.as_str()).raw(&self.members).key("stageTimestamp").time(at);
+            json.member("stage", stage.as_str()).raw(&self.fields).key("stageTimestamp").time(at);
             if request.path.is_none() {
                 json.key("objectRef").object_ref(request);
             }
@@ -187,8 +187,8 @@ impl Record {
             }
             let mark = if self.is_truncated || !with_objects { TRUNCATED } else { "" };
             match (self.annotations.get(1..), mark.get(1..)) {
-                (Some(members), _) => {
-                    json.key("annotations").raw("{").raw(members).raw(mark).raw("}")
+                (Some(fields), _) => {
+                    json.key("annotations").raw("{").raw(fields).raw(mark).raw("}")
                 }
                 (None, Some(mark)) => json.key("annotations").raw("{").raw(mark).raw("}"),
                 (None, None) => &mut json,

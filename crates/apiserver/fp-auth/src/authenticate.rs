@@ -48,8 +48,8 @@ pub struct TokenFile(HashMap<TokenHash, User>);
 pub enum TokenFileError {
     #[error("cannot read token file {path}")]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("token file {path} line {line}: {why}")]
-    Line { path: PathBuf, line: usize, why: &'static str },
+    #[error("token file {path} line {line}: {reason}")]
+    Line { path: PathBuf, line: usize, reason: &'static str },
 }
 
 impl TokenFile {
@@ -63,7 +63,8 @@ impl TokenFile {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
-            let fail = |why| TokenFileError::Line { path: path.to_owned(), line: index + 1, why };
+            let fail =
+                |reason| TokenFileError::Line { path: path.to_owned(), line: index + 1, reason };
             let columns = parse_csv_line(line).ok_or_else(|| fail("a quote is not closed"))?;
             let [token, name, uid, rest @ ..] = columns.as_slice() else {
                 return Err(fail("fewer than three columns (token, user, uid)"));

@@ -51,7 +51,7 @@ struct Binding {
     subjects: Box<[Subject]>,
     /// The cost of matching the subjects against one user.
     steps: usize,
-    cluster_role: bool,
+    refers_to_cluster_role: bool,
     role: Box<str>,
 }
 
@@ -108,8 +108,8 @@ impl ClusterRbac {
 /// clients can read.
 #[derive(Default)]
 pub struct Rbac {
-    /// Readers release the lock before they search a cluster's part, because tenants can make it
-    /// large.
+    /// Readers release the lock before they search a cluster's roles and bindings, because tenants
+    /// can create many.
     clusters: RwLock<HashMap<ClusterName, Arc<ClusterRbac>>>,
 }
 
@@ -124,7 +124,7 @@ const DEDUP_AFTER_STEPS: usize = 1000;
 const SERVICE_ACCOUNT_BIT: u128 = 1 << 127;
 const NAME_BYTES_PER_STEP: usize = 32;
 /// Above this many groups, we use a hash set instead of a linear search.
-const GROUPS_SEARCHED_MAX: usize = 32;
+const LINEAR_SEARCH_GROUPS_MAX: usize = 32;
 
 /// The cluster whose bindings apply, and the clusters to search, in order, for the ClusterRoles
 /// that they reference.
@@ -161,8 +161,8 @@ impl Rbac {
         }
     }
 
-    /// Calls `visit` for every rule that applies to `user` until it returns false. Its first
-    /// argument lazily describes the binding.
+    /// Calls `visit` for every rule that applies to `user` until it returns false or the search
+    /// exceeds [`STEPS_MAX`]. The first argument of `visit` lazily describes the binding.
     pub fn visit(
         &self,
         sources: RuleSources<'_>,
@@ -181,7 +181,7 @@ impl Rbac {
         let users = effective::users(user, request_cluster);
         let groups = users.iter().flat_map(|user| &user.groups).map(String::as_str);
         let many_groups: Option<HashSet<&str>> =
-            (groups.clone().nth(GROUPS_SEARCHED_MAX).is_some()).then(|| groups.collect());
+            (groups.clone().nth(LINEAR_SEARCH_GROUPS_MAX).is_some()).then(|| groups.collect());
         let namespaced = local.bindings.get(namespace).into_iter().flat_map(|all| all.values());
         let is_flat = sources.bindings.is_system() && sources.roles == [sources.bindings];
         let user_bits = users.iter().fold(0, |bits, user| bits | user_bits(user));
@@ -206,7 +206,7 @@ impl Rbac {
             if !binding.subjects.iter().any(matches_user) {
                 continue;
             }
-            let rules = if binding.cluster_role {
+            let rules = if binding.refers_to_cluster_role {
                 known_rules.or_else(|| cluster_role(&binding.role))
             } else {
                 local.roles.get(namespace).and_then(|roles| roles.get(&*binding.role))
@@ -264,7 +264,8 @@ impl Rbac {
         is_allowed
     }
 
-    /// Returns the rules that apply to `user`, and whether the list is complete.
+    /// Returns the rules that apply to `user`, and whether they fit into [`RULE_STRINGS_MAX`].
+    /// Bindings beyond [`STEPS_MAX`] grant nothing, so their rules are not listed.
     pub fn rules(
         &self,
         sources: RuleSources<'_>,
@@ -336,7 +337,7 @@ fn parse_binding(name: Arc<str>, object: &Object) -> Option<Binding> {
         steps: 1 + subjects.into_iter().flatten().map(steps).sum::<usize>(),
         name,
         subjects: subjects.map(|l| l.iter().filter_map(subject).collect()).unwrap_or_default(),
-        cluster_role: text(role, "kind") == "ClusterRole",
+        refers_to_cluster_role: text(role, "kind") == "ClusterRole",
         role: text(role, "name").into(),
     })
 }
@@ -367,7 +368,7 @@ fn applies(subject: &Subject, user: &User, namespace: &str) -> bool {
 }
 
 fn describe(binding: &Binding, namespace: &str) -> String {
-    let role = if binding.cluster_role { "ClusterRole" } else { "Role" };
+    let role = if binding.refers_to_cluster_role { "ClusterRole" } else { "Role" };
     if namespace.is_empty() {
         // This runs for most requests, and `format!` would take several times as long.
         ["ClusterRoleBinding \"", &binding.name, "\" of ", role, " \"", &binding.role, "\""]

@@ -28,7 +28,7 @@ const URI_BYTES_MAX: usize = 4 << 10;
 const USER_AGENT_BYTES_MAX: usize = 1 << 10;
 const FORWARDED_MAX: usize = 8;
 /// A streamed response is charged to its workspace whenever it has used this much time.
-const CHARGE_EVERY: Duration = Duration::from_millis(1);
+const CHARGE_INTERVAL: Duration = Duration::from_millis(1);
 
 pub struct Exchange {
     pub context: RequestContext,
@@ -63,7 +63,7 @@ impl Exchange {
         let Body::Stream(mut frames) = body else { return body };
         Body::stream(stream::poll_fn(move |cx| {
             let (exchange, _keep_alive) = (&mut self, &inflight_guard);
-            if exchange.context.meter.total() >= CHARGE_EVERY {
+            if exchange.context.meter.total() >= CHARGE_INTERVAL {
                 exchange.context.charge(0);
             }
             std::task::ready!(exchange.pacer.poll_ready(cx));

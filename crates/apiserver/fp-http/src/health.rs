@@ -143,8 +143,8 @@ impl Health {
                 self.checks_for(root).find(|c| c.name == name).map(|check| match (check.check)() {
                     Ok(()) => Report { code: 200, text: "ok".into() },
                     // Requesting a single check requires authorization, so we can reveal the reason.
-                    Err(why) => {
-                        Report { code: 500, text: format!("internal server error: {why}\n") }
+                    Err(reason) => {
+                        Report { code: 500, text: format!("internal server error: {reason}\n") }
                     }
                 })
             }
@@ -169,8 +169,8 @@ impl Health {
                 Ok(()) => {
                     let _ = writeln!(lines, "[+]{name} ok");
                 }
-                Err(why) => {
-                    tracing::debug!(check = name, why, "health check failed");
+                Err(reason) => {
+                    tracing::debug!(check = name, reason, "health check failed");
                     failed = true;
                     let _ = writeln!(lines, "[-]{name} failed: reason withheld");
                 }

@@ -45,8 +45,8 @@ pub async fn authenticate(
     head: &Parts,
     peer: &Peer,
 ) -> Result<(), Status> {
-    let caller = verify(authenticator, &head.headers, peer).await.map_err(|why| {
-        context.authentication_error = Some(why);
+    let caller = verify(authenticator, &head.headers, peer).await.map_err(|reason| {
+        context.authentication_error = Some(reason);
         Status::unauthorized()
     })?;
     if caller.name != fp_auth::ANONYMOUS {
@@ -65,7 +65,7 @@ async fn verify(
     let token = bearer_token(headers);
     let (client_cert, cert_error) = match peer.cert.trusted() {
         Ok(cert) => (cert, None),
-        Err(why) => (None, Some(why)),
+        Err(reason) => (None, Some(reason)),
     };
     // A connection's certificate never changes, so we cache its user.
     let by_cert_only = token.is_none() && client_cert.is_some();
@@ -76,8 +76,8 @@ async fn verify(
     }
     // An invalid certificate never falls back to anonymous access, but a token can still
     // authenticate the request.
-    if let (Some(why), None) = (cert_error, token) {
-        return Err(format!("the client certificate is not valid: {why}"));
+    if let (Some(reason), None) = (cert_error, token) {
+        return Err(format!("the client certificate is not valid: {reason}"));
     }
     match authenticator.authenticate(&Credentials { token, client_cert }).await {
         Ok(Some(user)) => {
@@ -88,7 +88,7 @@ async fn verify(
             Ok(user)
         }
         Ok(None) => Err("no known credentials".into()),
-        Err(why) => Err(why.to_string()),
+        Err(reason) => Err(reason.to_string()),
     }
 }
 
@@ -119,8 +119,8 @@ pub async fn impersonate(
     scope: Option<&ClusterScope>,
 ) -> Result<Arc<User>, Status> {
     if !caller.is_master() && requests_reserved_identity(&caller, &requested) {
-        let about = StatusSubject { group: "", resource: "", name: "" };
-        return Err(Status::forbidden(about, "impersonation is not allowed for the requestor"));
+        let subject = StatusSubject { group: "", resource: "", name: "" };
+        return Err(Status::forbidden(subject, "impersonation is not allowed for the requestor"));
     }
     let account =
         requested.user.strip_prefix(SERVICE_ACCOUNT).and_then(|rest| rest.split_once(':'));

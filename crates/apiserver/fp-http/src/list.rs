@@ -302,8 +302,8 @@ fn put_separator(empty: &bool, out: &mut Vec<u8>) {
 /// Splits an empty JSON or YAML list at the point where its items belong. `member` is the text of
 /// the empty array field.
 fn split_at_items(list: String, member: &str) -> (Vec<u8>, Tail) {
-    let at = list.rfind(member).map_or(list.len(), |at| at + member.len());
-    let (head, tail) = list.split_at(at);
+    let offset = list.rfind(member).map_or(list.len(), |at| at + member.len());
+    let (head, tail) = list.split_at(offset);
     let yaml = member.strip_suffix(" []");
     if yaml.is_some() {
         let head = head.strip_suffix(" []").unwrap_or(head);

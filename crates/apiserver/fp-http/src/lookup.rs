@@ -95,8 +95,8 @@ impl Lookup {
                 let cluster = context.cluster.as_ref().and_then(ClusterScope::one);
                 let name = cluster.map_or("", ClusterName::as_str);
                 let Gvr { group, resource, .. } = &context.surface.directory.cluster_resource();
-                let about = StatusSubject { group, resource, name };
-                Err(Status::forbidden(about, "logical cluster is marked inactive"))
+                let subject = StatusSubject { group, resource, name };
+                Err(Status::forbidden(subject, "logical cluster is marked inactive"))
             }
             (Self::Hidden(hidden), Ok(_)) => Err(hidden.status),
             (Self::Hidden(hidden), Err(denied)) => {

@@ -118,8 +118,8 @@ fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str
         ("*", _) => ClusterScope::All,
         (_, Ok(name)) => ClusterScope::One(name),
         (_, Err(_)) => {
-            let why = "the URL of a virtual workspace must continue with /clusters/* or /clusters/<name of a logical cluster>; a workspace path does not work there";
-            return Lookup::Invalid(Status::bad_request(why));
+            let reason = "the URL of a virtual workspace must continue with /clusters/* or /clusters/<name of a logical cluster>; a workspace path does not work there";
+            return Lookup::Invalid(Status::bad_request(reason));
         }
     };
     context.surface =

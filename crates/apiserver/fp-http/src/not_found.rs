@@ -34,7 +34,7 @@ pub fn is_builtin_group(group: &str) -> bool {
 pub fn is_no_such_resource(status: &Status) -> bool {
     status.code == 404
         && status.reason == Reason::NotFound
-        && status.details.as_ref().is_some_and(|about| *about == Default::default())
+        && status.details.as_ref().is_some_and(|subject| *subject == Default::default())
 }
 
 /// Returns the same response as Go's `http.NotFound`.

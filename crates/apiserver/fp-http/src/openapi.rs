@@ -169,8 +169,9 @@ impl Cache {
             job_key.render(&infos).map(CachedBody::new)
         };
         let body = context.surface.pool.run(scope, render).await?.ok_or_else(|| {
-            let why = "the OpenAPI document is too large: this workspace serves too many resources";
-            Status::new(507, Reason::Unknown, why)
+            let reason =
+                "the OpenAPI document is too large: this workspace serves too many resources";
+            Status::new(507, Reason::Unknown, reason)
         })?;
         let document = Document { body, hash: key.hash(&self.version) };
         self.cached.lock().insert(key, document.clone());

@@ -43,7 +43,7 @@ impl Server {
         response
     }
 
-    /// Runs the filters in order. Each one fills in its part of the context.
+    /// Runs the steps in order. Each one fills in its part of the context.
     async fn respond(
         &self,
         exchange: &mut Exchange,
@@ -68,16 +68,16 @@ impl Server {
                 *long_head = overhead::reserve_for_head(&self.memory, peer, head)?;
             }
             // The audit policy applies to the caller, and must see a failed impersonation.
-            let received = context.begin_audit();
+            let pending_audit = context.begin_audit();
             if let Some(requested) = identity::parse_impersonation(&head.headers)? {
                 Box::pin(self.impersonate(context, pacer, requested)).await?;
             }
-            // The queue needs the user. It comes before authorization, which tenants can make
-            // expensive because they write the rules.
+            // Queue after authentication, because queues are per user. Queue before authorization,
+            // because tenants can write expensive RBAC rules.
             let (_seats, reservation) =
                 self.enqueue(context, pacer, body.size_hint().lower()).await?;
-            // Waiting for audit comes after the queue, which limits how many requests do so.
-            context.await_audit(received).await?;
+            // Wait for the audit backend while holding seats, which limit the waiting requests.
+            context.await_audit(pending_audit).await?;
             let span = self.span(context, head);
             let handler = pin!(async {
                 // Only an authorized caller can make the server read a body.
@@ -107,7 +107,7 @@ impl Server {
         tokio::time::timeout(deadline, filters).await.map_err(|_| deadline::timed_out())?
     }
 
-    /// Tenants can make the checks of an impersonation expensive, so they pass through the queue too.
+    /// Authorizes an impersonation. The checks need seats, because tenants can make them expensive.
     async fn impersonate(
         &self,
         context: &mut RequestContext,
@@ -222,6 +222,7 @@ impl Server {
         }
         if is_sending && response.status() != http::StatusCode::GATEWAY_TIMEOUT {
             let permit = is_multiplexed.then(|| overhead::try_reserve(&self.memory, peer, 0));
+            // On HTTP/2, only discard the body if memory could be reserved.
             if permit.as_ref().is_none_or(Option::is_some) {
                 body::discard(body).await;
             }

@@ -21,7 +21,7 @@ pub async fn respond(
     path: &str,
     query: &Query,
 ) -> Result<Response<Body>, Status> {
-    let not_found = |why| Err(Status::new(404, Reason::NotFound, why));
+    let not_found = |reason| Err(Status::new(404, Reason::NotFound, reason));
     let profile = match &path[ROOT.len()..] {
         _ if !is_enabled => {
             return not_found("profiling is off: start the server with --profiling");

@@ -45,7 +45,7 @@ pub struct Config {
     pub goaway_chance: f64,
     /// Keeps `/readyz` passing during shutdown. Set this if new connections already go to another
     /// server.
-    pub stays_ready: bool,
+    pub ready_during_shutdown: bool,
 }
 
 /// The API server, independent of sockets. [`Server::handle`] handles one request.
@@ -69,7 +69,7 @@ impl Server {
             true => Err("the server is shutting down".to_owned()),
             false => Ok(()),
         });
-        let scope = if config.stays_ready { Scope::ByNameOnly } else { Scope::Ready };
+        let scope = if config.ready_during_shutdown { Scope::ByNameOnly } else { Scope::Ready };
         let version = bytes::Bytes::from(fp_object::json::to_vec(&config.version));
         let inflight = Inflight::new();
         let paths = NonResourceHandler {

@@ -42,7 +42,7 @@ impl Statusz {
         let up_secs = self.since.elapsed().as_secs();
         let paths = first_segments(paths);
         match format {
-            StatuszFormat::Text => Ok(response::text(200, self.text(up_secs, &paths))),
+            StatuszFormat::Text => Ok(response::text(200, self.format_text(up_secs, &paths))),
             StatuszFormat::Structured => {
                 Ok(response::from_bytes(200, JSON, json::to_vec(&self.structured(up_secs, &paths))))
             }
@@ -54,7 +54,7 @@ impl Statusz {
         }
     }
 
-    fn text(&self, up_secs: u64, paths: &[&str]) -> String {
+    fn format_text(&self, up_secs: u64, paths: &[&str]) -> String {
         let (hours, minutes, secs) = (up_secs / 3600, up_secs / 60 % 60, up_secs % 60);
         format!(
             "\n{NAME} statusz\nThis page is for humans. Its format may change.\n\nStarted: \
@@ -121,7 +121,7 @@ mod tests {
             Emulation version: 1.36
             Paths: /livez /metrics /version
         "#]]
-        .assert_eq(&statusz.text(3665, &paths));
+        .assert_eq(&statusz.format_text(3665, &paths));
         expect![[
             r#"{"apiVersion":"config.k8s.io/v1beta1","binaryVersion":"v1.36.0+x","emulationVersion":"1.36","goVersion":"","kind":"Statusz","metadata":{"name":"ferroplane"},"paths":["/livez","/metrics","/version"],"startTime":"2026-01-02T03:04:05Z","uptimeSeconds":5}"#
         ]]

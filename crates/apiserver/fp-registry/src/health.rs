@@ -30,7 +30,7 @@ pub struct StoreHealth {
 }
 
 pub(crate) struct Outage {
-    why: String,
+    reason: String,
     since: Instant,
 }
 
@@ -40,7 +40,7 @@ impl StoreHealth {
         for outage in [&self.reads, &self.writes] {
             match &*outage.lock() {
                 Some(outage) if outage.since.elapsed() > GRACE_PERIOD => {
-                    return Err(outage.why.clone());
+                    return Err(outage.reason.clone());
                 }
                 _ => {}
             }
@@ -88,8 +88,8 @@ pub(crate) fn record_outcome(state: &Mutex<Option<Outage>>, outcome: Result<(), 
     match (outcome, &mut *outage) {
         (Ok(()), None) => {}
         (Ok(()), Some(_)) => *outage = None,
-        (Err(why), Some(outage)) => outage.why = why,
-        (Err(why), None) => *outage = Some(Outage { why, since: Instant::now() }),
+        (Err(reason), Some(outage)) => outage.reason = reason,
+        (Err(reason), None) => *outage = Some(Outage { reason, since: Instant::now() }),
     }
 }
 

@@ -53,8 +53,8 @@ pub enum Error {
     #[error("cannot encode or decode object: {0}")]
     Codec(String),
     /// The object exists but cannot be decoded. It can only be deleted.
-    #[error("object stored at {key} cannot be read: {why}")]
-    Unreadable { key: fp_store::Key, why: String },
+    #[error("object stored at {key} cannot be read: {reason}")]
+    Unreadable { key: fp_store::Key, reason: String },
     #[error("outcome of the write is unknown")]
     Unknown(#[source] fp_store::Error),
     #[error("store")]

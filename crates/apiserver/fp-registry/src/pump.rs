@@ -26,7 +26,7 @@ const DECODE_CHUNK_BYTES: usize = 1 << 20;
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 /// How often the informer may free memory.
-const TRIM_EVERY: Duration = Duration::from_secs(20);
+const TRIM_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Decoded entries, each with its position in key order.
 type DecodedRows = Vec<(usize, (Arc<Table>, Arc<Entry>))>;
@@ -59,9 +59,9 @@ impl Pump {
         let (page_tx, pages) = mpsc::channel(1);
         let (read, mut entries) =
             tokio::join!(self.shared.store.read_all(&prefix, page_tx), self.decode_pages(pages));
-        let at = read.map_err(store_error)?;
+        let revision = read.map_err(store_error)?;
         entries.sort_unstable_by_key(|(position, _)| *position);
-        self.shared.informer.load(entries.into_iter().map(|(_, entry)| entry).collect(), at);
+        self.shared.informer.load(entries.into_iter().map(|(_, entry)| entry).collect(), revision);
         Ok(())
     }
 
@@ -126,7 +126,7 @@ impl Pump {
             Ok(watcher) => watcher,
             Err(error) => return store_error(error),
         };
-        let mut trim = tokio::time::interval(TRIM_EVERY);
+        let mut trim = tokio::time::interval(TRIM_INTERVAL);
         trim.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let mut next = watcher.next();
@@ -171,9 +171,14 @@ impl Pump {
 
     /// Builds a delete event from the object's previous value. Returns `None` if that value cannot
     /// be decoded, because the informer then does not have the object.
-    fn delete_event(&self, tables: &mut TableCache, row: &Row, last: &Bytes) -> Option<Event> {
+    fn delete_event(
+        &self,
+        tables: &mut TableCache,
+        row: &Row,
+        previous_value: &Bytes,
+    ) -> Option<Event> {
         let parts = self.shared.layout.split(&row.key)?;
-        let entry = self.shared.decode(&parts, last, row.revision).ok()?;
+        let entry = self.shared.decode(&parts, previous_value, row.revision).ok()?;
         Some(Event { table: tables.get(&self.shared, &parts), entry, deleted: true })
     }
 
@@ -195,11 +200,11 @@ impl Pump {
             Err(error) => {
                 self.shared.skipped_rows.undecodable.fetch_add(1, Ordering::Relaxed);
                 tracing::error!(key = &*row.key, revision = row.revision.0, %error, "skipping an unreadable stored object");
-                let why = match error {
-                    Error::Codec(why) => why,
+                let reason = match error {
+                    Error::Codec(reason) => reason,
                     other => other.to_string(),
                 };
-                self.shared.unreadable.insert(&row.key, why);
+                self.shared.unreadable.insert(&row.key, reason);
                 None
             }
         }
@@ -213,13 +218,13 @@ async fn join_chunk(chunk: JoinHandle<DecodedRows>) -> DecodedRows {
 /// Splits a page with large rows into chunks that can be decoded in parallel.
 fn split_into_chunks(rows: Vec<IndexedRow>) -> Vec<Vec<IndexedRow>> {
     let (mut chunks, mut n_bytes) = (vec![Vec::new()], 0);
-    for placed in rows {
+    for indexed_row in rows {
         if n_bytes > DECODE_CHUNK_BYTES {
             chunks.push(Vec::new());
             n_bytes = 0;
         }
-        n_bytes += placed.row.value.len();
-        chunks.last_mut().expect("there is at least one chunk").push(placed);
+        n_bytes += indexed_row.row.value.len();
+        chunks.last_mut().expect("there is at least one chunk").push(indexed_row);
     }
     chunks
 }

@@ -93,7 +93,7 @@ impl Shared {
     pub fn decode_row(&self, row: &Row) -> Result<Arc<Entry>, Error> {
         let decoded = self.decode(&self.split(&row.key)?, &row.value, row.revision);
         decoded.map_err(|error| match error {
-            Error::Codec(why) => Error::Unreadable { key: row.key.clone(), why },
+            Error::Codec(reason) => Error::Unreadable { key: row.key.clone(), reason },
             other => other,
         })
     }

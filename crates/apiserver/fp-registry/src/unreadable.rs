@@ -20,10 +20,10 @@ pub(crate) struct UnreadableObjects {
 }
 
 impl UnreadableObjects {
-    pub fn insert(&self, key: &Key, why: String) {
+    pub fn insert(&self, key: &Key, reason: String) {
         let mut rows = self.rows.lock();
         if rows.len() < TRACKED_MAX || rows.contains_key(key) {
-            rows.insert(key.clone(), why);
+            rows.insert(key.clone(), reason);
         }
     }
 
@@ -48,7 +48,7 @@ impl UnreadableObjects {
     /// Returns an error if the key is known to be unreadable.
     pub fn check(&self, key: &Key) -> Result<(), Error> {
         match self.rows.lock().get(key) {
-            Some(why) => Err(Error::Unreadable { key: key.clone(), why: why.clone() }),
+            Some(reason) => Err(Error::Unreadable { key: key.clone(), reason: reason.clone() }),
             None => Ok(()),
         }
     }

@@ -156,7 +156,7 @@ impl Watch for StoreWatch {
 
 impl StoreWatch {
     async fn next_initial_items(&mut self) -> Result<Vec<WatchItem>, Error> {
-        let at = match &self.source {
+        let revision = match &self.source {
             ChangeSource::Ring(cursor) => cursor.delivered(),
             ChangeSource::Log(log) => log.delivered,
         };
@@ -169,7 +169,7 @@ impl StoreWatch {
             n_read += 1;
             let entry = match object.pinned.clone().or_else(|| object.entry.upgrade()) {
                 Some(entry) => Some(entry),
-                None => self.shared.get_at(&self.info, &object.key, at).await?,
+                None => self.shared.get_at(&self.info, &object.key, revision).await?,
             };
             let Some(entry) = entry else { continue };
             bytes += entry.bytes();

@@ -17,7 +17,7 @@ pub(crate) fn check_names(path: &ResourcePath) -> Result<(), Status> {
 /// Checks that a name is a valid path segment.
 fn check_segment(parameter: &str, text: Option<&str>) -> Result<(), Status> {
     let Some(text) = text else { return Ok(()) };
-    let errors = names::name_is_path_segment(text, false);
+    let errors = names::validate_path_segment_name(text, false);
     if errors.is_empty() {
         return Ok(());
     }
@@ -48,14 +48,14 @@ pub fn forbidden(attributes: &Attributes<'_>, verdict: &Verdict) -> Status {
         }
     };
     let denial = denial.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    let about = StatusSubject {
+    let subject = StatusSubject {
         group: attributes.group,
         resource: attributes.resource,
         name: attributes.name,
     };
     let parts = [denial.as_str(), &verdict.reason, verdict.hint];
     let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
-    Status::forbidden(about, parts.join(": "))
+    Status::forbidden(subject, parts.join(": "))
 }
 
 #[cfg(test)]

@@ -222,7 +222,7 @@ impl RequestContext {
         match self.surface.resolver.resolve(scope, &path.group, &path.resource, identity, partial) {
             Resolution::Found(info) => Ok(self.resource.insert(info).clone()),
             Resolution::Unknown => Err(Status::no_such_resource()),
-            Resolution::Unavailable(why) => Err(Status::unavailable(why)),
+            Resolution::Unavailable(reason) => Err(Status::unavailable(reason)),
         }
     }
 
@@ -337,9 +337,9 @@ impl Drop for RequestContext {
         let duration = self.received.elapsed();
         let denial = self.verdict.as_ref().filter(|v| !v.allowed()).and_then(|v| v.checks.last());
         let report = Report {
-            id: &self.id,
+            audit_id: &self.id,
             uri: &self.uri,
-            peer: self.source_ips.last(),
+            source_ip: self.source_ips.last(),
             workspace: &self.workspace,
             caller: &self.caller,
             attributes: self.attributes(),
@@ -354,7 +354,7 @@ impl Drop for RequestContext {
             latency: self.streaming_since.map_or(duration, |since| since - self.received),
             duration,
         };
-        report.trace(&self.span);
+        report.record_span(&self.span);
         // Controllers log their own failures, and have their own metrics.
         if !self.is_internal {
             report.log(self.is_health_check);

@@ -131,11 +131,11 @@ async fn convert_with_webhook(
         let body = json::to_vec(&review.request(&batch));
         let response = webhook_client(webhook.clone(), body.into()).await;
         let response = response.and_then(|reply| review.parse_response(reply.code, &reply.body));
-        let returned: Vec<Value> = response.map_err(|why| {
-            conversion_error(format!("conversion webhook for {subject} failed: {why}"))
+        let returned: Vec<Value> = response.map_err(|reason| {
+            conversion_error(format!("conversion webhook for {subject} failed: {reason}"))
         })?;
         let invalid_response =
-            |why: String| conversion_error(format!("conversion webhook for {subject} {why}"));
+            |reason: String| conversion_error(format!("conversion webhook for {subject} {reason}"));
         converted.extend(review.validate_objects(batch, returned).map_err(invalid_response)?);
     }
     Ok(converted)

@@ -9,30 +9,24 @@
 //!
 //! This crate is independent of hyper, SQL and the Workspace type.
 
-pub mod context;
-pub mod limits;
-pub mod read;
-pub mod request;
-pub mod response;
-pub mod surface;
-pub mod webhook_client;
-
-mod serve;
-
 pub mod authorize;
-pub mod report;
-mod resolved_request;
-
+pub mod context;
 mod conversion;
-pub mod view;
-
-pub mod write;
-
+pub mod limits;
+pub mod local;
+pub mod read;
+pub mod report;
+pub mod request;
+mod resolved_request;
+pub mod response;
 mod reviews;
 mod scale;
-
-pub mod local;
+mod serve;
 pub mod status;
+pub mod surface;
+pub mod view;
+pub mod webhook_client;
+pub mod write;
 
 pub use context::RequestContext;
 pub use local::LocalClient;

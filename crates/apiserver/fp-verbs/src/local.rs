@@ -26,7 +26,7 @@ use crate::request::body::{self, ExpectedType};
 use crate::request::options::{DeleteOptions, Propagation};
 use crate::request::{Action, Verb};
 use crate::resolved_request::ResolvedRequest;
-use crate::status::{about, from_registry};
+use crate::status::{from_registry, subject};
 use crate::surface::{Resolution, Surface};
 use crate::view::{self, ObjectBody};
 use crate::write::delete::{self, DeleteOutcome};
@@ -93,7 +93,7 @@ impl LocalClient {
         match self.surface.resolver.resolve(scope, &gvr.group, &gvr.resource, None, false) {
             Resolution::Found(info) if info.version(&gvr.version).is_some() => Ok(info),
             Resolution::Found(_) | Resolution::Unknown => Err(Status::no_such_resource()),
-            Resolution::Unavailable(why) => Err(Status::unavailable(why)),
+            Resolution::Unavailable(reason) => Err(Status::unavailable(reason)),
         }
     }
 
@@ -130,8 +130,8 @@ impl LocalClient {
         let key = fp_registry::key(object_ref.cluster, object_ref.namespace, object_ref.name);
         let found = self.surface.backend.get(&info, &key, freshness).await;
         found
-            .map_err(|e| from_registry(&e, about(&info, object_ref.name)))?
-            .ok_or_else(|| Status::not_found(about(&info, object_ref.name)))
+            .map_err(|e| from_registry(&e, subject(&info, object_ref.name)))?
+            .ok_or_else(|| Status::not_found(subject(&info, object_ref.name)))
     }
 
     /// Returns the latest state of an object, converted to the version of its [`Gvr`].
@@ -160,7 +160,7 @@ impl LocalClient {
         let query =
             ListQuery { freshness: Freshness::Newest, start_after: None, limit: 0, filter: None };
         let page = self.surface.backend.list(collection, query).await;
-        Ok(page.map_err(|e| from_registry(&e, about(&info, "")))?.entries)
+        Ok(page.map_err(|e| from_registry(&e, subject(&info, "")))?.entries)
     }
 
     /// Creates an object in the namespace given by its metadata. The status of a custom resource is
@@ -184,7 +184,7 @@ impl LocalClient {
             Subresource::MainAndStatus,
             &mut ignored_warnings,
         )?;
-        normalize(&info, write.target.version, &mut object)?;
+        normalize(&info, write.resolved.version, &mut object)?;
         let context = self.begin_request(Verb::Create, object_ref, Subresource::Main, || {
             Some(object.clone().into())
         });
@@ -279,7 +279,7 @@ impl LocalClient {
         let mut ignored_warnings = Vec::new();
         let mut write = self.write_context(&scope, info, object_ref, sub, &mut ignored_warnings)?;
         let outcome = update::run(&mut write, change).await?;
-        response_object(&write, outcome.stored).await
+        response_object(&write, outcome.object).await
     }
 
     /// Deletes the object, or marks it as being deleted.
@@ -382,7 +382,7 @@ impl LocalClient {
         warnings: &'a mut Vec<String>,
     ) -> Result<WriteContext<'a>, Status> {
         let version = version_info(info, object_ref.gvr)?;
-        let target = ResolvedRequest {
+        let resolved = ResolvedRequest {
             surface: &self.surface,
             user: &self.user,
             reservation: None,
@@ -394,7 +394,7 @@ impl LocalClient {
             sub,
             mixed: false,
         };
-        let mut write = WriteContext::new(target, false, warnings);
+        let mut write = WriteContext::new(resolved, false, warnings);
         write.guards = &self.guards;
         write.author = Author::Manager(MANAGER.into());
         Ok(write)

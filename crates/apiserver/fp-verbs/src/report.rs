@@ -27,9 +27,9 @@ const TEXT_BYTES_MAX: usize = 512;
 
 /// A summary of a finished request.
 pub struct Report<'a> {
-    pub id: &'a str,
+    pub audit_id: &'a str,
     pub uri: &'a str,
-    pub peer: Option<&'a IpAddr>,
+    pub source_ip: Option<&'a IpAddr>,
     pub workspace: &'a str,
     pub caller: &'a User,
     pub attributes: Attributes<'a>,
@@ -39,7 +39,7 @@ pub struct Report<'a> {
     pub code: u16,
     pub error: Option<&'a Status>,
     pub queued: Duration,
-    /// The duration, or for a long-running request the time until its response began.
+    /// For a watch, the time until the response started. Otherwise the same as `duration`.
     pub latency: Duration,
     pub duration: Duration,
 }
@@ -62,11 +62,11 @@ pub fn span() -> Span {
 }
 
 impl Report<'_> {
-    pub fn trace(&self, span: &Span) {
+    pub fn record_span(&self, span: &Span) {
         if span.is_disabled() {
             return;
         }
-        span.record("audit_id", self.id)
+        span.record("audit_id", self.audit_id)
             .record("cluster", self.cluster())
             .record("verb", self.attributes.verb)
             .record("group", truncate(self.attributes.group))
@@ -108,9 +108,9 @@ impl Report<'_> {
                     queued = (!self.queued.is_zero()).then(|| debug(self.queued)),
                     error = self.error.map(|error| truncate(&error.message)),
                     denied_because = self.denied_because.map(truncate),
-                    source_ip = self.peer.map(display),
+                    source_ip = self.source_ip.map(display),
                     user_agent = truncate(&self.request.user_agent),
-                    audit_id = self.id,
+                    audit_id = self.audit_id,
                     skipped_lines = (n_skipped > 0).then_some(n_skipped),
                     "{message}"
                 )

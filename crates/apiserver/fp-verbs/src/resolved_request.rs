@@ -38,8 +38,8 @@ pub struct ResolvedRequest<'a> {
 }
 
 impl<'a> ResolvedRequest<'a> {
-    pub fn about(&self) -> StatusSubject<'a> {
-        status::about(self.info, self.name)
+    pub fn subject(&self) -> StatusSubject<'a> {
+        status::subject(self.info, self.name)
     }
 
     /// Returns the request's cluster. Panics for a request across all clusters, which can only be a

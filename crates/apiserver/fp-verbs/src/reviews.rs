@@ -19,33 +19,33 @@ use crate::response::Response;
 use crate::write::fields::{self, Author};
 
 pub async fn create(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Create)?;
-    if let Some(feature) = target.info.strategy.and_then(|s| s.create_unimplemented) {
+    if let Some(feature) = resolved.info.strategy.and_then(|s| s.unimplemented_feature) {
         return Err(Status::not_implemented(feature));
     }
-    let expected = ExpectedType { info: target.info, version: target.version };
+    let expected = ExpectedType { info: resolved.info, version: resolved.version };
     let mut object =
         body::decode(expected, request.media, &request.body, options.fields, warnings)?;
-    fields::record_update(target, &Author::from_request(request), None, &mut object).await;
-    match &*target.info.gr.resource {
-        "selfsubjectaccessreviews" => review_access(target, &mut object, None, false).await?,
+    fields::record_update(resolved, &Author::from_request(request), None, &mut object).await;
+    match &*resolved.info.gr.resource {
+        "selfsubjectaccessreviews" => review_access(resolved, &mut object, None, false).await?,
         "subjectaccessreviews" => {
             let user = subject(&object);
-            review_access(target, &mut object, Some(user), request.deep_sar).await?;
+            review_access(resolved, &mut object, Some(user), request.deep_sar).await?;
         }
         "localsubjectaccessreviews" => {
             let user = subject(&object);
-            review_access(target, &mut object, Some(user), false).await?;
+            review_access(resolved, &mut object, Some(user), false).await?;
         }
-        "selfsubjectrulesreviews" => review_rules(target, &mut object).await?,
-        "selfsubjectreviews" => review_self(target.user, &mut object),
+        "selfsubjectrulesreviews" => review_rules(resolved, &mut object).await?,
+        "selfsubjectreviews" => review_self(resolved.user, &mut object),
         other => return Err(Status::not_implemented(other)),
     }
-    Ok(Response::Plain { code: 201, object, proto: target.info.proto })
+    Ok(Response::Plain { code: 201, object, proto: resolved.info.proto })
 }
 
 /// Returns the user that a SubjectAccessReview refers to.
@@ -71,15 +71,15 @@ fn subject(review: &Object) -> User {
 }
 
 async fn review_access(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     review: &mut Object,
     user: Option<User>,
     deep: bool,
 ) -> Result<(), Status> {
-    if !target.namespace.is_empty() {
+    if !resolved.namespace.is_empty() {
         match review.namespace() {
-            "" => review.set_meta("namespace", target.namespace),
-            given if given != target.namespace => {
+            "" => review.set_meta("namespace", resolved.namespace),
+            given if given != resolved.namespace => {
                 return Err(Status::bad_request(
                     "the namespace of the provided object does not match the namespace sent on the request",
                 ));
@@ -87,18 +87,18 @@ async fn review_access(
             _ => {}
         }
     }
-    if let Some(strategy) = target.info.strategy {
+    if let Some(strategy) = resolved.info.strategy {
         let errors = (strategy.validate)(review);
         if !errors.is_empty() {
-            return Err(Status::invalid(&target.info.gr.group, &target.info.kind, "", &errors));
+            return Err(Status::invalid(&resolved.info.gr.group, &resolved.info.kind, "", &errors));
         }
     }
     let resource_field = |field| review.text(&["spec", "resourceAttributes", field]).unwrap_or("");
     let path_field = |field| review.text(&["spec", "nonResourceAttributes", field]).unwrap_or("");
     let is_resource = review.at(&["spec", "resourceAttributes"]).is_some();
     let attributes = Attributes {
-        user: user.as_ref().unwrap_or(target.user),
-        cluster: Some(target.scope),
+        user: user.as_ref().unwrap_or(resolved.user),
+        cluster: Some(resolved.scope),
         verb: if is_resource { resource_field("verb") } else { path_field("verb") },
         group: resource_field("group"),
         version: resource_field("version"),
@@ -107,9 +107,9 @@ async fn review_access(
         namespace: resource_field("namespace"),
         name: resource_field("name"),
         path: (!is_resource).then(|| path_field("path")),
-        deep: deep && target.user.is_master(),
+        deep: deep && resolved.user.is_master(),
     };
-    let verdict = target.surface.authorizer.authorize(&attributes).await;
+    let verdict = resolved.surface.authorizer.authorize(&attributes).await;
     let mut status = json!({ "allowed": verdict.decision == Decision::Allow });
     if verdict.decision == Decision::Deny {
         status["denied"] = true.into();
@@ -121,12 +121,12 @@ async fn review_access(
     Ok(())
 }
 
-async fn review_rules(target: ResolvedRequest<'_>, review: &mut Object) -> Result<(), Status> {
+async fn review_rules(resolved: ResolvedRequest<'_>, review: &mut Object) -> Result<(), Status> {
     let namespace = review.text(&["spec", "namespace"]).unwrap_or("").to_owned();
     if namespace.is_empty() {
         return Err(Status::bad_request("no namespace on request"));
     }
-    let found = target.surface.authorizer.rules(target.user, target.scope, &namespace).await;
+    let found = resolved.surface.authorizer.rules(resolved.user, resolved.scope, &namespace).await;
     let (mut resource_rules, mut non_resource_rules) = (Vec::new(), Vec::new());
     for rule in &found.rules {
         if !rule.resources.is_empty() || !rule.api_groups.is_empty() {
@@ -150,8 +150,8 @@ async fn review_rules(target: ResolvedRequest<'_>, review: &mut Object) -> Resul
     let mut status = json!({
         "resourceRules": resource_rules, "nonResourceRules": non_resource_rules, "incomplete": found.incomplete.is_some(),
     });
-    if let Some(why) = found.incomplete {
-        status["evaluationError"] = why.into();
+    if let Some(reason) = found.incomplete {
+        status["evaluationError"] = reason.into();
     }
     // Kubernetes returns a new object without the spec.
     review.insert("metadata".into(), json!({}));

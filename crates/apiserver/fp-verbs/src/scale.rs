@@ -62,22 +62,22 @@ fn build_scale(scale: &Scale, object: &Object) -> Result<(Object, bool), Status>
     Ok((out, replicas.is_some()))
 }
 
-fn scale_paths<'a>(target: &ResolvedRequest<'a>) -> &'a Scale {
-    target.version.scale.as_ref().expect("`serve` has checked that the scale subresource exists")
+fn scale_paths<'a>(resolved: &ResolvedRequest<'a>) -> &'a Scale {
+    resolved.version.scale.as_ref().expect("`serve` has checked that the scale subresource exists")
 }
 
 fn scale_response(object: Object) -> Response {
     Response::Plain { code: 200, object, proto: None }
 }
 
-pub async fn get(target: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
+pub async fn get(resolved: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
     let freshness = options::get_freshness(query)?;
-    let found = target.surface.backend.get(target.info, &target.key(), freshness).await;
+    let found = resolved.surface.backend.get(resolved.info, &resolved.key(), freshness).await;
     let entry = found
-        .map_err(|e| from_registry(&e, target.about()))?
-        .ok_or_else(|| Status::not_found(target.about()))?;
-    let paths = scale_paths(&target);
-    let (scale, has_replicas) = build_scale(paths, &target.object(&entry).await?)?;
+        .map_err(|e| from_registry(&e, resolved.subject()))?
+        .ok_or_else(|| Status::not_found(resolved.subject()))?;
+    let paths = scale_paths(&resolved);
+    let (scale, has_replicas) = build_scale(paths, &resolved.object(&entry).await?)?;
     if !has_replicas {
         let path = &paths.spec_replicas;
         return Err(Status::internal(format_args!(
@@ -95,7 +95,7 @@ enum ScaleInput {
 }
 
 struct ScaleUpdater<'a> {
-    target: ResolvedRequest<'a>,
+    resolved: ResolvedRequest<'a>,
     input: ScaleInput,
     /// The field manager. An apply uses the manager in its configuration instead.
     manager: String,
@@ -109,9 +109,9 @@ impl Updater for ScaleUpdater<'_> {
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
         let current = current.expect("scaling never creates an object");
-        let paths = scale_paths(&self.target);
+        let paths = scale_paths(&self.resolved);
         let (mut old, replicas_found) = build_scale(paths, current)?;
-        fields::copy_to_scale(&self.target, current, &mut old);
+        fields::copy_to_scale(&self.resolved, current, &mut old);
         let mut scale = match &self.input {
             ScaleInput::Replace(scale) => scale.clone(),
             ScaleInput::Patch(patch) => patch.apply_plain(&old, warnings)?,
@@ -125,7 +125,7 @@ impl Updater for ScaleUpdater<'_> {
             fields::record_update(&old, &mut scale, &self.manager);
         }
         check_kind(&scale)?;
-        update::check_name(&scale, self.target.name)?;
+        update::check_name(&scale, self.resolved.name)?;
         let path = &paths.spec_replicas;
         let replicas = match scale.at(&["spec", "replicas"]) {
             None if !replicas_found && matches!(self.input, ScaleInput::Patch(_)) => {
@@ -142,7 +142,7 @@ impl Updater for ScaleUpdater<'_> {
             })?,
         };
         let mut object = current.clone();
-        fields::copy_to_parent(&self.target, &scale, &mut object);
+        fields::copy_to_parent(&self.resolved, &scale, &mut object);
         let keys = split_path(path);
         let (last, parent) = keys.split_last().expect("a path has a segment");
         object.map_mut(parent).insert((*last).into(), replicas.into());
@@ -169,33 +169,33 @@ fn check_kind(scale: &Object) -> Result<(), Status> {
 }
 
 pub async fn update(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Update)?;
     let body = crate::request::body::read_plain(request.media, &request.body, "Scale")?;
-    run(target, options, ScaleInput::Replace(body), request, warnings).await
+    run(resolved, options, ScaleInput::Replace(body), request, warnings).await
 }
 
 pub async fn patch(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     if request.media == Some(Media::ApplyPatch) {
         let options = WriteOptions::parse(&request.query, WriteKind::Apply)?;
         let config = ApplyConfig::parse(request, options)?;
-        return run(target, options, ScaleInput::Apply(config), request, warnings).await;
+        return run(resolved, options, ScaleInput::Apply(config), request, warnings).await;
     }
-    let kind = patch::PatchType::from_media(target, request.media)?;
+    let kind = patch::PatchType::from_media(resolved, request.media)?;
     let options = WriteOptions::parse(&request.query, WriteKind::Patch)?;
-    let patch = Patch::new(target, kind, request, options.fields);
-    run(target, options, ScaleInput::Patch(patch), request, warnings).await
+    let patch = Patch::new(resolved, kind, request, options.fields);
+    run(resolved, options, ScaleInput::Patch(patch), request, warnings).await
 }
 
 async fn run(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     options: WriteOptions,
     input: ScaleInput,
     request: &Request,
@@ -203,14 +203,14 @@ async fn run(
 ) -> Result<Response, Status> {
     let manager = manager(request);
     let mut write =
-        WriteContext::new(target, options.dry_run, warnings).with_author(Author::Applied);
-    let mut change = ScaleUpdater { target, input, manager };
+        WriteContext::new(resolved, options.dry_run, warnings).with_author(Author::Applied);
+    let mut change = ScaleUpdater { resolved, input, manager };
     let outcome = update::run(&mut write, &mut change).await?;
-    let object = match write.view(outcome.stored).await?.body {
+    let object = match write.view(outcome.object).await?.body {
         ObjectBody::Entry(entry) => entry.object(),
         ObjectBody::Object(object) => std::sync::Arc::unwrap_or_clone(object),
     };
-    let (scale, _) = build_scale(scale_paths(&target), &object)
+    let (scale, _) = build_scale(scale_paths(&resolved), &object)
         .map_err(|s| Status::new(400, Reason::BadRequest, s.message))?;
     Ok(scale_response(scale))
 }

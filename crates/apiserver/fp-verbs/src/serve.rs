@@ -43,8 +43,8 @@ fn check_wildcard(context: &RequestContext) -> Result<(), Status> {
             if !verb.is_collection_read() =>
         {
             let name = path.name.as_deref().unwrap_or("");
-            let about = StatusSubject { group: &path.group, resource: &path.resource, name };
-            let mut status = Status::method_not_allowed(about, verb.as_str());
+            let subject = StatusSubject { group: &path.group, resource: &path.resource, name };
+            let mut status = Status::method_not_allowed(subject, verb.as_str());
             status.message.push_str(" in the `*` logical cluster");
             Err(status)
         }
@@ -75,7 +75,7 @@ async fn route(
     let version = resolve_version(&info, &path.version, mixed)?;
     let namespace = resolve_namespace(&info, path, verb)?;
     let sub = resolve_subresource(&info, version, path.subresource.as_deref().unwrap_or(""), name)?;
-    let target = ResolvedRequest {
+    let resolved = ResolvedRequest {
         surface,
         user: context.acting_user(),
         reservation: Some(reservation),
@@ -87,8 +87,8 @@ async fn route(
         sub,
         mixed,
     };
-    warnings.extend(target.deprecation_warning());
-    dispatch(target, verb, request, warnings).await
+    warnings.extend(resolved.deprecation_warning());
+    dispatch(resolved, verb, request, warnings).await
 }
 
 /// Resolves the API version in the URL. A mixed read accepts any version, because its definitions
@@ -139,64 +139,66 @@ fn resolve_subresource(
     match found {
         Some(sub) => Ok(sub),
         None if info.strategy.is_none() => {
-            Err(Status::not_found(crate::status::about(info, object)))
+            Err(Status::not_found(crate::status::subject(info, object)))
         }
         None => Err(Status::no_such_resource()),
     }
 }
 
 async fn dispatch(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     verb: Verb,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
-    let has_name = !target.name.is_empty();
+    let has_name = !resolved.name.is_empty();
     let query = &request.query;
-    match target.sub {
+    match resolved.sub {
         Subresource::Main | Subresource::MainAndStatus => {}
         Subresource::Scale => {
             return match verb {
-                Verb::Get if has_name => scale::get(target, query).await,
-                Verb::Update if has_name => scale::update(target, request, warnings).await,
-                Verb::Patch if has_name => scale::patch(target, request, warnings).await,
-                _ => Err(Status::method_not_allowed(target.about(), verb.as_str())),
+                Verb::Get if has_name => scale::get(resolved, query).await,
+                Verb::Update if has_name => scale::update(resolved, request, warnings).await,
+                Verb::Patch if has_name => scale::patch(resolved, request, warnings).await,
+                _ => Err(Status::method_not_allowed(resolved.subject(), verb.as_str())),
             };
         }
         Subresource::Other("token") => {
             return match verb {
                 Verb::Create => Err(Status::not_implemented("serviceaccounts/token")),
-                _ => Err(no_such_method(target.info, target.name)),
+                _ => Err(no_such_method(resolved.info, resolved.name)),
             };
         }
         Subresource::Other("finalize") if verb != Verb::Update => {
-            return Err(no_such_method(target.info, target.name));
+            return Err(no_such_method(resolved.info, resolved.name));
         }
         Subresource::Status | Subresource::Other(_) => {
             if !has_name || !matches!(verb, Verb::Get | Verb::Update | Verb::Patch) {
-                return Err(Status::method_not_allowed(target.about(), verb.as_str()));
+                return Err(Status::method_not_allowed(resolved.subject(), verb.as_str()));
             }
         }
     }
     // A terminating CRD advertises fewer verbs, but clients must still be able to remove finalizers
     // from its objects.
-    let is_served = target.info.terminating || target.info.verbs.contains(&verb.as_str());
-    if target.sub == Subresource::Main && !is_served {
-        return Err(Status::method_not_allowed(target.about(), verb.as_str()));
+    let is_served = resolved.info.terminating || resolved.info.verbs.contains(&verb.as_str());
+    if resolved.sub == Subresource::Main && !is_served {
+        return Err(Status::method_not_allowed(resolved.subject(), verb.as_str()));
     }
     match verb {
-        Verb::Get => get::get(target, query).await,
-        Verb::List => list::list(target, query, warnings).await.map(Response::List),
-        Verb::Watch => watch::watch(target, query).await,
-        Verb::Create if has_name => Err(no_such_method(target.info, target.name)),
-        Verb::Create if target.info.strategy.is_some_and(|s| s.virtual_only) => {
-            reviews::create(target, request, warnings).await
+        Verb::Get => get::get(resolved, query).await,
+        Verb::List => list::list(resolved, query, warnings).await.map(Response::List),
+        Verb::Watch => watch::watch(resolved, query).await,
+        Verb::Create if has_name => Err(no_such_method(resolved.info, resolved.name)),
+        Verb::Create if resolved.info.strategy.is_some_and(|s| s.never_stored) => {
+            reviews::create(resolved, request, warnings).await
         }
-        Verb::Create => create::create(target, request, warnings).await,
-        Verb::Update | Verb::Patch if !has_name => Err(no_such_method(target.info, target.name)),
-        Verb::Update => update::update(target, request, warnings).await,
-        Verb::Patch => patch::patch(target, request, warnings).await,
-        Verb::Delete => delete::delete(target, request, warnings).await,
-        Verb::DeleteCollection => delete::collection(target, request, warnings).await,
+        Verb::Create => create::create(resolved, request, warnings).await,
+        Verb::Update | Verb::Patch if !has_name => {
+            Err(no_such_method(resolved.info, resolved.name))
+        }
+        Verb::Update => update::update(resolved, request, warnings).await,
+        Verb::Patch => patch::patch(resolved, request, warnings).await,
+        Verb::Delete => delete::delete(resolved, request, warnings).await,
+        Verb::DeleteCollection => delete::collection(resolved, request, warnings).await,
     }
 }

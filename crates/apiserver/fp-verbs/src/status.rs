@@ -17,7 +17,7 @@ pub const IGNORE_READ_ERRORS: &str = "ignoreStoreReadErrorWithClusterBreakingPot
 const RETRY_AFTER_SECS: u32 = 1;
 
 /// Identifies the resource and object that an error refers to.
-pub fn about<'a>(info: &'a ResourceInfo, name: &'a str) -> StatusSubject<'a> {
+pub fn subject<'a>(info: &'a ResourceInfo, name: &'a str) -> StatusSubject<'a> {
     StatusSubject { group: &info.gr.group, resource: &info.gr.resource, name }
 }
 
@@ -25,12 +25,12 @@ pub fn about<'a>(info: &'a ResourceInfo, name: &'a str) -> StatusSubject<'a> {
 ///
 /// A write with an unknown outcome becomes a 500 without `Retry-After`. Clients retry a 5xx that
 /// has this header, which could apply the write twice.
-pub fn from_registry(error: &Error, about: StatusSubject<'_>) -> Status {
+pub fn from_registry(error: &Error, subject: StatusSubject<'_>) -> Status {
     match error {
-        Error::NotFound => Status::not_found(about),
-        Error::Exists => Status::already_exists(about),
-        Error::Conflict(_) => Status::conflict(about, OPTIMISTIC_LOCK),
-        Error::Guard => Status::conflict(about, "the writer's epoch is over"),
+        Error::NotFound => Status::not_found(subject),
+        Error::Exists => Status::already_exists(subject),
+        Error::Conflict(_) => Status::conflict(subject, OPTIMISTIC_LOCK),
+        Error::Guard => Status::conflict(subject, "this server is no longer the leader"),
         Error::Compacted { .. } => {
             Status::expired("The resourceVersion for the provided list is too old.")
         }
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn every_error_has_a_code() {
-        let about = StatusSubject { group: "", resource: "configmaps", name: "a" };
+        let subject = StatusSubject { group: "", resource: "configmaps", name: "a" };
         let unavailable =
             || fp_store::Error::Unavailable { reason: "disk is full".into(), source: None };
         let errors = [
@@ -129,14 +129,17 @@ mod tests {
             Error::TooNew { requested: Revision(9), newest: Revision(5) },
             Error::TooLarge { bytes: 9_000_000 },
             Error::Codec("x".into()),
-            Error::Unreadable { key: "/registry/core/configmaps/root/n/a".into(), why: "x".into() },
+            Error::Unreadable {
+                key: "/registry/core/configmaps/root/n/a".into(),
+                reason: "x".into(),
+            },
             Error::Unknown(unavailable()),
             Error::Store(unavailable()),
         ];
         let lines: Vec<String> = errors
             .iter()
             .map(|e| {
-                let s = from_registry(e, about);
+                let s = from_registry(e, subject);
                 let retry = s.details.as_ref().map_or(0, |d| d.retry_after_secs);
                 format!("{} {} retry={retry} {}", s.code, s.reason.as_str(), s.message)
             })
@@ -145,7 +148,7 @@ mod tests {
             404 NotFound retry=0 configmaps "a" not found
             409 AlreadyExists retry=0 configmaps "a" already exists
             409 Conflict retry=0 Operation cannot be fulfilled on configmaps "a": the object has been modified; please apply your changes to the latest version and try again
-            409 Conflict retry=0 Operation cannot be fulfilled on configmaps "a": the writer's epoch is over
+            409 Conflict retry=0 Operation cannot be fulfilled on configmaps "a": this server is no longer the leader
             410 Expired retry=0 The resourceVersion for the provided list is too old.
             504 Timeout retry=1 Timeout: Too large resource version: 9, current: 5
             413 RequestEntityTooLarge retry=0 Request entity too large: the stored object must not exceed 1572864 bytes

@@ -6,6 +6,7 @@
 //!
 //! This crate does not use async, I/O or JSON.
 
+mod ca_files;
 pub mod cluster;
 mod error;
 pub mod fair;
@@ -15,6 +16,7 @@ pub mod segment;
 pub mod url;
 pub mod well_known;
 
+pub use ca_files::SYSTEM_CA_FILES;
 pub use cluster::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
 pub use error::error_chain;
 pub use resource::{Gr, Gv, Gvk, Gvr};

@@ -363,7 +363,7 @@ mod tests {
 
     #[test]
     fn rejects_invalid_targets() {
-        for (target, why) in [
+        for (target, reason) in [
             ("/clusters/root%2Fapi/v1", "a segment contains a slash"),
             ("/clusters/%2e%2e/api", "it has a dot segment"),
             ("/clusters/root/../api", "it has a dot segment"),
@@ -375,7 +375,7 @@ mod tests {
             ("/a%252f", "it is encoded twice"),
             ("/a%zz", "it has an invalid percent encoding"),
         ] {
-            check(target, &format!("error: the request target is not canonical: {why}"));
+            check(target, &format!("error: the request target is not canonical: {reason}"));
         }
         for bad in ["ROOT", "root:", ":x", "a..b"] {
             check(

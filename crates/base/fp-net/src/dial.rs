@@ -47,12 +47,12 @@ pub enum Error {
     Url(String),
     #[error("unable to load root certificates: {0}")]
     CaBundle(String),
-    #[error("call {url}: {why}")]
-    Call { url: String, why: String },
+    #[error("call {url}: {reason}")]
+    Call { url: String, reason: String },
     #[error("call {url}: no response within {} s", limit.as_secs())]
     Timeout { url: String, limit: Duration },
-    #[error("cannot read the response from {url}: {why}")]
-    ResponseBody { url: String, why: String },
+    #[error("cannot read the response from {url}: {reason}")]
+    ResponseBody { url: String, reason: String },
 }
 
 impl Error {
@@ -116,10 +116,12 @@ impl Dialer {
         request.headers_mut().insert(ACCEPT, JSON);
         let call = async {
             let response = client.request(request).await;
-            let response = response.map_err(|e| Error::Call { url: url(), why: root_cause(&e) })?;
+            let response =
+                response.map_err(|e| Error::Call { url: url(), reason: root_cause(&e) })?;
             let code = response.status().as_u16();
             let body = Limited::new(response.into_body(), response_bytes_max).collect().await;
-            let body = body.map_err(|e| Error::ResponseBody { url: url(), why: e.to_string() })?;
+            let body =
+                body.map_err(|e| Error::ResponseBody { url: url(), reason: e.to_string() })?;
             Ok(PostResponse { code, body: body.to_bytes() })
         };
         let limit = post.timeout;

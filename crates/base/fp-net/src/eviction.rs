@@ -90,7 +90,7 @@ impl Connections {
             user = owner.map_or("not authenticated", String::as_str),
             held = held.len(),
             limit = self.limit,
-            "too many connections: closing the oldest of the user who has the most"
+            "too many connections: closing the busiest user's oldest ones"
         );
         held.sort_unstable_by_key(|(number, _)| *number);
         for (_, id) in held.iter().take(self.limit.div_ceil(EVICTION_BATCH_DIVISOR)) {

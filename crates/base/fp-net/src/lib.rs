@@ -57,12 +57,12 @@ pub enum Error {
         #[source]
         source: std::io::Error,
     },
-    #[error("cannot read {what} as PEM: {why}")]
-    Pem { what: &'static str, why: String },
+    #[error("cannot read {what} as PEM: {reason}")]
+    Pem { what: &'static str, reason: String },
     #[error("{0:?} is not an http:// or https:// URL")]
     Url(String),
-    #[error("call {host}: {why}")]
-    Call { host: String, why: String },
+    #[error("call {host}: {reason}")]
+    Call { host: String, reason: String },
     #[error("cannot use the certificate and key: {0}")]
     Certificate(String),
     #[error("{0:?} is not a supported TLS cipher suite")]

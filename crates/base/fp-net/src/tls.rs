@@ -99,7 +99,7 @@ impl ClientCert {
     pub fn trusted(&self) -> Result<Option<&[u8]>, &str> {
         match self {
             Self::None => Ok(None),
-            Self::Rejected(why) => Err(why),
+            Self::Rejected(reason) => Err(reason),
             Self::Verified { der, not_after_secs } => {
                 let now_secs = UnixTime::now().as_secs();
                 let valid = u64::try_from(*not_after_secs).is_ok_and(|end| now_secs <= end);
@@ -165,11 +165,11 @@ impl Config {
         else {
             return ClientCert::None;
         };
-        if let Err(why) = verifier.verify_client_cert(leaf, intermediates, UnixTime::now()) {
-            return ClientCert::Rejected(why.to_string());
+        if let Err(reason) = verifier.verify_client_cert(leaf, intermediates, UnixTime::now()) {
+            return ClientCert::Rejected(reason.to_string());
         }
         match X509Certificate::from_der(leaf) {
-            Err(why) => ClientCert::Rejected(why.to_string()),
+            Err(reason) => ClientCert::Rejected(reason.to_string()),
             Ok((_, parsed)) => ClientCert::Verified {
                 der: leaf.clone(),
                 not_after_secs: parsed.validity().not_after.timestamp(),
@@ -232,9 +232,11 @@ fn parse_certificates(
 ) -> Result<Vec<CertificateDer<'static>>, Error> {
     let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match all {
-        Ok(list) if list.is_empty() => Err(Error::Pem { what, why: "no certificate found".into() }),
+        Ok(list) if list.is_empty() => {
+            Err(Error::Pem { what, reason: "no certificate found".into() })
+        }
         Ok(list) => Ok(list),
-        Err(why) => Err(Error::Pem { what, why: why.to_string() }),
+        Err(reason) => Err(Error::Pem { what, reason: reason.to_string() }),
     }
 }
 
@@ -332,7 +334,7 @@ fn load_certified_key(
 ) -> Result<CertifiedKey, Error> {
     let chain = parse_certificates("TLS certificate", &cert_and_key.chain)?;
     let key = PrivateKeyDer::from_pem_slice(&cert_and_key.key)
-        .map_err(|e| Error::Pem { what: "TLS private key", why: e.to_string() })?;
+        .map_err(|e| Error::Pem { what: "TLS private key", reason: e.to_string() })?;
     CertifiedKey::from_der(chain, key, provider).map_err(|e| Error::Certificate(e.to_string()))
 }
 

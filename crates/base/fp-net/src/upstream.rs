@@ -72,12 +72,12 @@ impl Upstream {
         };
         let mut parts = self.url.clone().into_parts();
         parts.path_and_query = request.uri().path_and_query().cloned();
-        *request.uri_mut() =
-            Uri::from_parts(parts).map_err(|e| Error::Call { host: host(), why: e.to_string() })?;
+        *request.uri_mut() = Uri::from_parts(parts)
+            .map_err(|e| Error::Call { host: host(), reason: e.to_string() })?;
         let response = match &self.transport {
             Transport::Tls(client) => client.request(request.map(Full::new)),
             Transport::Plaintext(client) => client.request(request.map(Full::new)),
         };
-        response.await.map_err(|e| Error::Call { host: host(), why: root_cause(&e) })
+        response.await.map_err(|e| Error::Call { host: host(), reason: root_cause(&e) })
     }
 }

@@ -284,9 +284,10 @@ fn tls_config(connection: &Connection) -> Result<TlsConfig, Error> {
             builder.root_certs(RootCerts::new_with_certs(&parse_ca_certs(pem)?))
         }
         Trust::System => {
-            let system = rustls_native_certs::load_native_certs().certs;
-            let found: Vec<_> =
-                system.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
+            let file = std::env::var("SSL_CERT_FILE").ok().filter(|f| !f.is_empty());
+            let mut files = file.as_deref().into_iter().chain(fp_base::SYSTEM_CA_FILES);
+            let pem = files.find_map(|f| std::fs::read(f).ok());
+            let found = pem.as_deref().map(parse_ca_certs).transpose()?.unwrap_or_default();
             builder.root_certs(RootCerts::new_with_certs(&found))
         }
     };

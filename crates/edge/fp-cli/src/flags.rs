@@ -88,7 +88,7 @@ enum FlagKind {
     Switch,
 }
 
-const fn text(long: &'static str, help: &'static str) -> Flag {
+const fn string_flag(long: &'static str, help: &'static str) -> Flag {
     Flag { long, short: None, kind: FlagKind::Text, help }
 }
 
@@ -98,24 +98,24 @@ const fn switch(long: &'static str, help: &'static str) -> Flag {
 
 /// Connection flags, which all commands accept.
 const CONNECTION: &[Flag] = &[
-    text("kubeconfig", "path to the kubeconfig file"),
-    text("context", "kubeconfig context to use"),
-    text("user", "kubeconfig user to use"),
+    string_flag("kubeconfig", "path to the kubeconfig file"),
+    string_flag("context", "kubeconfig context to use"),
+    string_flag("user", "kubeconfig user to use"),
     Flag {
         long: "namespace",
         short: Some('n'),
         kind: FlagKind::Text,
         help: "ignored; workspaces are not namespaced",
     },
-    text("server", "address and port of the server"),
-    text("token", "bearer token"),
-    text("username", "user name for basic authentication"),
-    text("password", "password for basic authentication"),
-    text("as-uid", "uid of the user that the kubeconfig impersonates"),
-    text("certificate-authority", "path to the server's CA certificate"),
+    string_flag("server", "address and port of the server"),
+    string_flag("token", "bearer token"),
+    string_flag("username", "user name for basic authentication"),
+    string_flag("password", "password for basic authentication"),
+    string_flag("as-uid", "uid of the user that the kubeconfig impersonates"),
+    string_flag("certificate-authority", "path to the server's CA certificate"),
     switch("insecure-skip-tls-verify", "do not verify the server's certificate"),
-    text("tls-server-name", "name to verify the server's certificate against"),
-    text("proxy-url", "not available in this version"),
+    string_flag("tls-server-name", "name to verify the server's certificate against"),
+    string_flag("proxy-url", "not available in this version"),
     switch("disable-compression", "ignored; responses are never compressed"),
 ];
 
@@ -127,13 +127,13 @@ const LOGGING: &[Flag] = &[
         kind: FlagKind::Text,
         help: "log level (ignored, like all other klog flags)",
     },
-    text("vmodule", ""),
-    text("log_dir", ""),
-    text("log_file", ""),
-    text("log_file_max_size", ""),
-    text("log_backtrace_at", ""),
-    text("stderrthreshold", ""),
-    text("alsologtostderrthreshold", ""),
+    string_flag("vmodule", ""),
+    string_flag("log_dir", ""),
+    string_flag("log_file", ""),
+    string_flag("log_file_max_size", ""),
+    string_flag("log_backtrace_at", ""),
+    string_flag("stderrthreshold", ""),
+    string_flag("alsologtostderrthreshold", ""),
     switch("add_dir_header", ""),
     switch("alsologtostderr", ""),
     switch("legacy_stderr_threshold_behavior", ""),
@@ -165,14 +165,14 @@ const WORKSPACE: Flag = Flag {
 const USE: &[Flag] = &[SHORT_OUTPUT, INTERACTIVE];
 const CURRENT: &[Flag] = &[SHORT_OUTPUT];
 const CREATE: &[Flag] = &[
-    text("type", "workspace type: \"name\" or \"path:name\""),
+    string_flag("type", "workspace type: \"name\" or \"path:name\""),
     switch("enter", "enter the workspace once it is ready"),
     switch(
         "ignore-existing",
-        "succeed if the workspace already exists; requires --type to be absolute",
+        "succeed if the workspace already exists; --type, if given, must be absolute",
     ),
-    text("location-selector", "label selector for the shards to choose from"),
-    text("create-context", "create a kubeconfig context with this name for the workspace"),
+    string_flag("location-selector", "label selector for the shards to choose from"),
+    string_flag("create-context", "create a kubeconfig context with this name for the workspace"),
     WORKSPACE,
 ];
 const CREATE_CONTEXT: &[Flag] = &[switch("overwrite", "replace the context if it exists")];
@@ -355,7 +355,7 @@ const WORKSPACE_HELP: &str = "Manages workspaces.
 Usage:
   kubectl ws [use] <path>            enter a workspace
   kubectl ws current                 print the current workspace
-  kubectl ws create <name>           create a workspace below the current one
+  kubectl ws create <name>           deprecated: use kubectl create workspace
   kubectl ws create-context [name]   create a kubeconfig context for the current workspace
   kubectl ws tree                    print the workspaces below the current one
 

@@ -17,7 +17,7 @@ const SOCKET: &str = "front.sock";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("{dir} is in use by another front", dir = dir.display())]
+    #[error("{dir} is in use by another front; pass --take to replace it", dir = dir.display())]
     Locked { dir: PathBuf },
     #[error("cannot lock {path}", path = path.display())]
     Lock { path: PathBuf, source: io::Error },

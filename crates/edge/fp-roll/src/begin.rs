@@ -103,7 +103,7 @@ pub fn begin(
             return Err(PreflightError::Unfinished { to: binary.display().to_string() });
         }
         if request.roll_back && journal.failure.is_none() {
-            journal.failure = Some("a rollback was requested".into());
+            journal.failure = Some("rolled back because of --back".into());
         }
         return Ok(journal);
     }

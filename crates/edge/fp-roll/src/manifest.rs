@@ -48,7 +48,7 @@ pub struct Manifest {
     /// used to record the manifest.
     pub table: u64,
     /// How objects are stored, by `resource.group` (`configmaps`, `workspaces.tenancy.kcp.io`).
-    pub resources: BTreeMap<String, Codec>,
+    pub resources: BTreeMap<String, StorageFormat>,
     /// The hash (`sha256:<hex>`) of each schema and CRD that bootstrap writes, by name.
     pub schemas: BTreeMap<String, String>,
     /// The hash of every other object that bootstrap writes regardless of flags, keyed by
@@ -73,14 +73,14 @@ impl fmt::Display for Program {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Codec {
+pub struct StorageFormat {
     /// The API version that objects are stored in (`v1`, `v1alpha1`).
     pub version: String,
     /// `json` or `protobuf`.
     pub codec: String,
 }
 
-impl fmt::Display for Codec {
+impl fmt::Display for StorageFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} in {}", self.version, self.codec)
     }

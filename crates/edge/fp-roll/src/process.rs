@@ -33,9 +33,9 @@ pub const COMMAND: &str = "slot-exec";
 pub const STORE_PASSWORD: &str = "PGPASSWORD";
 /// Keeps a slot's connection limit below the front's, because only the slot knows each connection's
 /// user. It is an environment variable because older versions would reject an unknown flag.
-pub const MAX_CONNECTIONS: &str = "FERROPLANE_MAX_CONNECTIONS";
+pub const CONNECTIONS_MAX_ENV: &str = "FERROPLANE_MAX_CONNECTIONS";
 /// The environment variable that makes a server refuse to start on an empty store.
-pub const EXPECT_DATA: &str = "FERROPLANE_EXPECT_DATA";
+pub const EXPECT_DATA_ENV: &str = "FERROPLANE_EXPECT_DATA";
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {

@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::error::Error;
 use crate::launch::Launch;
 use crate::probe::Prober;
-use crate::process::{EXPECT_DATA, MAX_CONNECTIONS, Process, Role, STORE_PASSWORD};
+use crate::process::{CONNECTIONS_MAX_ENV, EXPECT_DATA_ENV, Process, Role, STORE_PASSWORD};
 use crate::{argv, files, key_material, layout, limits, ports};
 
 /// The slots of one state directory.
@@ -109,10 +109,10 @@ impl Slots<'_> {
     fn env(&self, password: Option<String>) -> Result<BTreeMap<String, String>, Error> {
         let front_limit = self.cx.status()?.connections.limit;
         let connections =
-            (MAX_CONNECTIONS.to_owned(), (front_limit - front_limit / 10).to_string());
+            (CONNECTIONS_MAX_ENV.to_owned(), (front_limit - front_limit / 10).to_string());
         let password = password.map(|password| (STORE_PASSWORD.to_owned(), password));
         let has_data =
-            self.cx.layout.config().exists().then(|| (EXPECT_DATA.to_owned(), "1".into()));
+            self.cx.layout.config().exists().then(|| (EXPECT_DATA_ENV.to_owned(), "1".into()));
         Ok(password.into_iter().chain(has_data).chain([connections]).collect())
     }
 

@@ -81,8 +81,7 @@ const SUPPORTED: &[Group] = &[
             "The bootstrap content to create: admin, user, workspace-types, metrics-viewer. \
              Use +name or -name to modify the default set"),
         ("feature-gates", List, "",
-            "Feature gates as Name=true|false pairs. Gates cannot be changed in this version, \
-             and trying to logs a warning"),
+            "Feature gates as Name=true|false pairs. This version ignores changes and logs a warning"),
         ("accept-unenforced", List, "",
             "Start even if the store contains objects that this version does not enforce: \
              'admission' (policies and webhook configurations), 'quota' (ResourceQuotas). Not a \

@@ -20,7 +20,7 @@ pub fn commands() -> [Command; 2] {
             .help("The front's state directory")
     };
     let slot = Arg::new("slot").value_name("SLOT").required(true).help("The slot to make live");
-    let slot = slot.value_parser(|args: &str| args.parse::<SlotName>());
+    let slot = slot.value_parser(|name: &str| name.parse::<SlotName>());
     [
         Command::new("status").about("Shows the slots and which of them is live").arg(dir()),
         Command::new("flip").about("Sends new connections to a slot").arg(dir()).arg(slot),
@@ -32,7 +32,7 @@ pub fn run(name: &str, args: &ArgMatches) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .context("start threads")?;
+        .context("create the async runtime")?;
     let dir =
         args.get_one::<PathBuf>("state-directory").context("--state-directory is required")?;
     let front = Client::new(dir);
@@ -119,9 +119,9 @@ mod tests {
         let status: FrontStatus = serde_json::from_value(status).expect("a status");
         expect![[r#"
             127.0.0.1:6443: 12 of 8000 connections; does not switch to the standby automatically (--fail-over)
-            a -        draining  127.0.0.1:1                2 open  /bin/x
-            b live     up        127.0.0.1:2               10 open  /bin/x
-            c standby  down      127.0.0.1:3                0 open  /bin/x
+            a      -        draining  127.0.0.1:1                2 open  /bin/x
+            b      live     up        127.0.0.1:2               10 open  /bin/x
+            c      standby  down      127.0.0.1:3                0 open  /bin/x
         "#]]
         .assert_eq(&format_status(&status, |address| address.port() == 2));
     }

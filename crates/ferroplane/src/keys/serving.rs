@@ -16,7 +16,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 
-use super::{CertAndKey, Error};
+use super::{Error, ServingCert};
 use crate::root_dir::{read_if_exists, write_atomically};
 
 /// The lifetime of a generated certificate.
@@ -37,7 +37,7 @@ const PEM_BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 pub fn load_or_create_serving_cert(
     dir: Option<&Path>,
     hosts: &[String],
-) -> Result<CertAndKey, Error> {
+) -> Result<ServingCert, Error> {
     let Some(dir) = dir else {
         return sign(&new_authority(hosts, KeyPair::generate()?)?, hosts, &KeyPair::generate()?);
     };
@@ -54,10 +54,10 @@ pub fn load_or_create_serving_cert(
         (Some(_), None) => return Err(Error::MissingKeyFile { path, other: dir.join(KEY) }),
         (None, key) => (None, key),
         (Some(certificate), Some(key)) => match check(&certificate, needed) {
-            Coverage::Valid => return Ok(CertAndKey { certificate, key }),
+            Coverage::Valid => return Ok(ServingCert { certificate, key }),
             Coverage::UserProvided(missing) => {
                 warn!(path = %path.display(), missing, "the serving certificate lacks an address of this server");
-                return Ok(CertAndKey { certificate, key });
+                return Ok(ServingCert { certificate, key });
             }
             Coverage::Outdated(missing) => {
                 info!(missing, "renewing the serving certificate");
@@ -84,7 +84,7 @@ pub fn load_or_create_serving_cert(
     let cert = sign(&ca, &hosts.iter().cloned().chain(earlier).collect::<Vec<_>>(), &key)?;
     write_atomically(&path, &cert.certificate, 0o644)?;
     // Return the stored bytes, because rcgen would label Go kcp's PKCS #1 key as PKCS #8.
-    Ok(CertAndKey { key: stored_key.unwrap_or(cert.key), ..cert })
+    Ok(ServingCert { key: stored_key.unwrap_or(cert.key), ..cert })
 }
 
 /// Parses the key in `content`, or generates one and writes it to `path` if there is none.
@@ -178,7 +178,7 @@ fn new_authority(hosts: &[String], key: KeyPair) -> Result<Authority, Error> {
     Ok(Authority { issuer: Issuer::new(ca, key), pem })
 }
 
-fn sign(ca: &Authority, hosts: &[String], key: &KeyPair) -> Result<CertAndKey, Error> {
+fn sign(ca: &Authority, hosts: &[String], key: &KeyPair) -> Result<ServingCert, Error> {
     let mut leaf = base_params(hosts, "");
     leaf.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -189,7 +189,7 @@ fn sign(ca: &Authority, hosts: &[String], key: &KeyPair) -> Result<CertAndKey, E
         });
     }
     let signed = leaf.signed_by(key, &ca.issuer)?;
-    Ok(CertAndKey {
+    Ok(ServingCert {
         certificate: format!("{}{}", signed.pem(), ca.pem).into_bytes(),
         key: key.serialize_pem().into_bytes(),
     })
@@ -218,7 +218,7 @@ mod tests {
     }
 
     /// Splits a chain into its certificates.
-    fn certificates(cert: &CertAndKey) -> Vec<String> {
+    fn certificates(cert: &ServingCert) -> Vec<String> {
         let text = String::from_utf8(cert.certificate.clone()).expect("text");
         text.split(PEM_BEGIN).skip(1).map(str::to_owned).collect()
     }
@@ -250,7 +250,7 @@ mod tests {
         };
         let first = cert(&["127.0.0.1", "localhost"]);
         let second = cert(&["kcp.example.com", "127.0.0.1", "::1"]);
-        let ca = |cert: &CertAndKey| certificates(cert)[1].clone();
+        let ca = |cert: &ServingCert| certificates(cert)[1].clone();
         assert_eq!((ca(&second), &second.key), (ca(&first), &first.key));
         assert!(matches!(
             check(&second.certificate, &hosts(&["::1", "KCP.example.com", "localhost"])),

@@ -36,7 +36,7 @@ const SQL_LOG: &str = "slow statements are not logged";
 const STEPS: &str = "compaction runs in small steps and needs no tuning";
 const SKIP_VERIFY: &str =
     "use sslmode=require in --endpoint to encrypt without verifying the server";
-const T4: &str = "it belongs to kine's t4 driver, which is not supported";
+const T4: &str = "requires kine's t4 driver";
 
 pub const FLAGS: &[Flag] = &[
     value(
@@ -196,7 +196,7 @@ impl Args<'_> {
         let text = self.text(name);
         let parsed = duration::parse_non_negative(&text);
         parsed.ok_or_else(|| {
-            Error::value(name, text, "is not a duration such as 1h30m, 45s or 500ms")
+            Error::value(name, text, "must be a duration such as 1h30m, 45s or 500ms")
         })
     }
 

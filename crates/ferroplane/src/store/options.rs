@@ -117,7 +117,7 @@ impl Options {
             json_logs: match flags.text("log-format").as_str() {
                 "plain" => false,
                 "json" => true,
-                other => return Err(Error::value("log-format", other, "is not plain or json")),
+                other => return Err(Error::value("log-format", other, "must be plain or json")),
             },
             debug: flags.bool("debug")?,
         };
@@ -150,7 +150,7 @@ fn address(flag: &'static str, text: &str) -> Result<SocketAddr, Error> {
         return Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port));
     }
     let found = text.to_socket_addrs().ok().and_then(|mut all| all.next());
-    found.ok_or_else(|| Error::value(flag, text, "is not an address of the form host:port"))
+    found.ok_or_else(|| Error::value(flag, text, "must be an address of the form host:port"))
 }
 
 /// The flags that configure TLS to the database, as in kine.
@@ -248,7 +248,7 @@ fn version(text: String) -> Result<String, Error> {
     let is_number = |part: &str| part.parse::<u32>().is_ok();
     match text.split('.').collect::<Vec<_>>()[..] {
         [major, minor, patch] if [major, minor, patch].iter().all(|p| is_number(p)) => Ok(text),
-        _ => Err(Error::value("emulated-etcd-version", text, "is not of the form 3.6.11")),
+        _ => Err(Error::value("emulated-etcd-version", text, "must be of the form 3.6.11")),
     }
 }
 
@@ -355,10 +355,7 @@ mod tests {
                  memory://"
             ],
         );
-        assert_rejected(
-            &["--s3-bucket=b"],
-            expect!["--s3-bucket=b: it belongs to kine's t4 driver, which is not supported"],
-        );
+        assert_rejected(&["--s3-bucket=b"], expect!["--s3-bucket=b: requires kine's t4 driver"]);
         assert_rejected(
             &["--listen-address=https://127.0.0.1:1"],
             expect![
@@ -367,7 +364,7 @@ mod tests {
         );
         assert_rejected(
             &["--listen-address=127.0.0.1"],
-            expect!["--listen-address=127.0.0.1: is not an address of the form host:port"],
+            expect!["--listen-address=127.0.0.1: must be an address of the form host:port"],
         );
         assert_rejected(
             &["--server-cert-file=c"],
@@ -379,9 +376,9 @@ mod tests {
         );
         assert_rejected(
             &["--emulated-etcd-version=3.6"],
-            expect!["--emulated-etcd-version=3.6: is not of the form 3.6.11"],
+            expect!["--emulated-etcd-version=3.6: must be of the form 3.6.11"],
         );
-        assert_rejected(&["--log-format=xml"], expect!["--log-format=xml: is not plain or json"]);
+        assert_rejected(&["--log-format=xml"], expect!["--log-format=xml: must be plain or json"]);
         assert_rejected(
             &["--watch-progress-notify-interval=0"],
             expect!["--watch-progress-notify-interval=0: must be positive"],

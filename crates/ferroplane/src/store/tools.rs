@@ -99,7 +99,7 @@ async fn stats(options: &ToolOptions) -> Result<Report> {
     let (name, top) = (options.backend.to_string(), &prefixes[..options.top.min(prefixes.len())]);
     let mut text = format!(
         "store             {name}\nrevision          {head}\ncompact revision  {compacted}\n\
-         keys              {n_keys}\nrows              {n_rows}\nbytes of keys     {live_bytes}\n"
+         keys              {n_keys}\nrows              {n_rows}\nlive bytes        {live_bytes}\n"
     );
     parts.iter().for_each(|(part, bytes)| text.push_str(&format!("{part:<17} {bytes} bytes\n")));
     text.push_str("\n      keys        bytes  prefix\n");
@@ -177,7 +177,11 @@ fn verify_report(
 ) -> Report {
     let mut text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     let is_ok = problems.is_empty();
-    let summary = if is_ok { "no problems".into() } else { format!("{} problems", problems.len()) };
+    let summary = match problems.len() {
+        0 => "no problems".into(),
+        1 => "1 problem".into(),
+        n => format!("{n} problems"),
+    };
     text.push_str(&format!("{what}: {n_keys} keys, {summary}\n"));
     let mut json = json!({"ok": is_ok, "keys": n_keys, "faults": problems});
     if let (Some(json), Value::Object(details)) = (json.as_object_mut(), details) {

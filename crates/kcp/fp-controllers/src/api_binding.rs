@@ -123,10 +123,10 @@ fn keys_for_crd(context: &ControllerContext, object_key: &ObjectKey) -> Vec<Obje
 struct ApiBindings(Arc<ControllerContext>);
 
 fn bound_crd(context: &ControllerContext, name: &str) -> Option<Arc<Object>> {
-    let at = key(&ClusterName::system(system::BOUND_CRDS), name);
+    let crd_key = key(&ClusterName::system(system::BOUND_CRDS), name);
     context
         .builtin_table(group::APIEXTENSIONS, "customresourcedefinitions")
-        .get(&at)
+        .get(&crd_key)
         .map(|e| context.outlines.get(&e))
 }
 

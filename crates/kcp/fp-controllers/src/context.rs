@@ -9,7 +9,7 @@ use fp_kcp::admission::TypeLookup;
 use fp_kcp::api::{self, ApiBindingSpec, ShardSpec, TypeRef};
 use fp_kcp::directory::Paths;
 use fp_kcp::names::{self, group};
-use fp_kcp::resolver::Tiers;
+use fp_kcp::resolver::ShardResolver;
 use fp_kcp::workspacetype::{self, WorkspaceType};
 use fp_object::Object;
 use fp_object::meta::Meta;
@@ -39,7 +39,7 @@ pub struct Config {
 pub struct ControllerContext {
     pub informer: Arc<Informer>,
     pub paths: Arc<Paths>,
-    pub tiers: Arc<Tiers>,
+    pub resolver: Arc<ShardResolver>,
     /// Acts as a member of `system:masters`.
     pub client: LocalClient,
     pub types: TypeLookup,
@@ -81,7 +81,7 @@ impl ControllerContext {
 
     /// Returns all resources that a cluster serves.
     pub fn served_resources(&self, cluster: &ClusterName) -> Vec<Arc<ResourceInfo>> {
-        self.tiers.list(&ClusterScope::One(cluster.clone()))
+        self.resolver.list(&ClusterScope::One(cluster.clone()))
     }
 
     /// Returns the table that holds a resource's objects.

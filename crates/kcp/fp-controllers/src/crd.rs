@@ -41,13 +41,13 @@ pub const CONTROLLER: Controller = Controller {
 
 /// Finds the CRDs in a cluster that may have been waiting for a bound API to release its names.
 fn keys_in_same_cluster(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
-    let next = context.tiers.crds_waiting_for_free_names(&object_key.cluster, None);
+    let next = context.resolver.crds_waiting_for_free_names(&object_key.cluster, None);
     next.iter().map(|name| key(&object_key.cluster, name)).collect()
 }
 
 /// Returns the CRD itself and the CRDs that may have been waiting for its names.
 fn keys_for_crd(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
-    let next = context.tiers.crds_waiting_for_free_names(&object_key.cluster, Some(object_key));
+    let next = context.resolver.crds_waiting_for_free_names(&object_key.cluster, Some(object_key));
     let others = next.iter().filter(|name| **name != object_key.name);
     std::iter::once(object_key.clone())
         .chain(others.map(|name| key(&object_key.cluster, name)))
@@ -128,7 +128,7 @@ fn taken_names(context: &ControllerContext, object_key: &ObjectKey, crd: &Object
     let others = builtin_names::definitions().iter().chain(&bound);
     let mut taken = TakenNames::in_group(group, others.map(|definition| &**definition));
     if let Some(requested) = crd.at(&["spec", "names"]).and_then(Value::as_object) {
-        taken.extend(context.tiers.names_taken(object_key, requested));
+        taken.extend(context.resolver.names_taken(object_key, requested));
     }
     taken
 }

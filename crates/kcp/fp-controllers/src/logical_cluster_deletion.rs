@@ -51,8 +51,8 @@ const CONCURRENT_DELETES: usize = 8;
 const DELETES_MAX: usize = 64 * CONCURRENT_DELETES;
 
 /// Returns the stage in which a resource is deleted. Bindings come after the resources that they
-/// provide. Roles come last, so that users can still remove finalizers. Returns `None` for the
-/// LogicalCluster, which is not deleted here.
+/// provide. ClusterRoles and their bindings come last, so that users can still remove finalizers.
+/// Returns `None` for the LogicalCluster, which is not deleted here.
 fn stage(info: &ResourceInfo) -> Option<usize> {
     match (&*info.gr.group, &*info.gr.resource) {
         (group::CORE, "logicalclusters") => None,

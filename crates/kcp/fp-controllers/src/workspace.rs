@@ -114,7 +114,7 @@ impl Reconciler for Workspaces {
             cluster: object_key.cluster.clone(),
             parent_path: parent_path.as_deref(),
             child,
-            is_taken: found.is_some() && child.is_none(),
+            is_cluster_taken: found.is_some() && child.is_none(),
             candidates: &candidates,
             shard: shards.iter().map(|(s, _)| s).find(|s| Some(s.name.as_str()) == chosen),
             workspace_type: resolve_type(context, &spec, workspace.annotation(names::TYPE_CLUSTER)),

@@ -1,4 +1,4 @@
-//! kcp's admission plugins, with the same order and error messages as in kcp.
+//! kcp's admission plugins and our own. Those from kcp keep its order and error messages.
 //!
 //! The plugins look objects up in this crate's indexes. They check permissions with a deep access
 //! review in the relevant cluster.
@@ -63,7 +63,7 @@ pub fn plugins(context: &PluginContext) -> Vec<Arc<dyn Plugin>> {
         Arc::new(reserved::CrdAnnotations),
         Arc::new(reserved::CrdGroups),
         Arc::new(reserved::Names),
-        Arc::new(reserved::BoundResources(context.tiers.clone())),
+        Arc::new(reserved::BoundResources(context.resolver.clone())),
         Arc::new(reserved::RoleNames(context.rbac.clone())),
         Arc::new(path::PathAnnotation(context.paths.clone())),
         Arc::new(objectcount::ObjectCountLimit(context.clone())),

@@ -101,10 +101,10 @@ mod tests {
             CompileBudget, CostLimit, StatusSubresource, ValidationOptions, validate_schema,
         };
         for schema in schemas() {
-            let effort = CompileBudget::default();
+            let budget = CompileBudget::default();
             let status = StatusSubresource { enabled: true };
             let options =
-                ValidationOptions { status, cost_limit: CostLimit::Enforce, effort: &effort };
+                ValidationOptions { status, cost_limit: CostLimit::Enforce, budget: &budget };
             let versions = schema.at(&["spec", "versions"]).and_then(Value::as_array);
             for version in versions.into_iter().flatten() {
                 let version_schema = &version["schema"];

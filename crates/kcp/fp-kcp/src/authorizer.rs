@@ -17,7 +17,7 @@ use crate::api::{ApiExportSpec, Phase};
 use crate::clusters::Clusters;
 use crate::named::NamedIndex;
 use crate::names::{self, group, groups};
-use crate::resolver::Tiers;
+use crate::resolver::ShardResolver;
 
 /// The reason given for every denial. Clients and kcp's tests match it exactly.
 pub const DENIED: &str = "access denied";
@@ -34,7 +34,7 @@ static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names
 pub struct WorkspaceAuthorizer {
     pub clusters: Arc<Clusters>,
     pub rbac: Arc<Rbac>,
-    pub tiers: Arc<Tiers>,
+    pub resolver: Arc<ShardResolver>,
     /// APIExports, in the segment `customresources`.
     pub exports: Arc<NamedIndex<ApiExportSpec>>,
 }
@@ -194,7 +194,7 @@ impl WorkspaceAuthorizer {
             return Ok(());
         }
         let Some((export_cluster, name)) =
-            self.tiers.bound_export(cluster, request.group, request.resource)
+            self.resolver.bound_export(cluster, request.group, request.resource)
         else {
             return Ok(());
         };
@@ -297,7 +297,7 @@ mod tests {
             let fixture = Self(WorkspaceAuthorizer {
                 clusters: Arc::default(),
                 rbac: Arc::default(),
-                tiers: Arc::new(Tiers::new(Vec::new())),
+                resolver: Arc::new(ShardResolver::new(Vec::new())),
                 exports: Arc::new(NamedIndex::new(|o| crate::api::parse_field(o, "spec"))),
             });
             for object in crate::assets::parse_list(crate::assets::ADMIN_KUBE_RBAC)
@@ -475,7 +475,7 @@ mod tests {
                 "schema": {"name": "s", "UID": "u", "identityHash": identity},
             }]},
         });
-        fixture.0.tiers.apply_binding(&binding, Some(&entry(&binding, object)));
+        fixture.0.resolver.apply_binding(&binding, Some(&entry(&binding, object)));
         let alice = User::new("alice", &[AUTHENTICATED]);
         let denied = "maximal permission policy of export root:tenancy.kcp.io";
         fixture.check(&alice, "team", "create workspaces.tenancy.kcp.io", "allowed");

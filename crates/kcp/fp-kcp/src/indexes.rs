@@ -16,7 +16,7 @@ use crate::clusters::Clusters;
 use crate::directory::Paths;
 use crate::named::{NamedIndex, NamedObject};
 use crate::names::group;
-use crate::resolver::Tiers;
+use crate::resolver::ShardResolver;
 
 /// The indexes of a shard.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ pub struct Indexes {
     /// The `Directory`.
     pub paths: Arc<Paths>,
     /// The `Resolver`.
-    pub tiers: Arc<Tiers>,
+    pub resolver: Arc<ShardResolver>,
     pub types: Arc<NamedIndex<WorkspaceTypeSpec>>,
     pub exports: Arc<NamedIndex<ApiExportSpec>>,
     pub rbac: Arc<Rbac>,
@@ -44,7 +44,7 @@ impl Indexes {
             paths: Arc::new(Paths::new(clusters.clone())),
             clusters,
             objects: Arc::new(ObjectCounts::new(sizes)),
-            tiers: Arc::new(Tiers::new(builtins)),
+            resolver: Arc::new(ShardResolver::new(builtins)),
             types: Arc::new(NamedIndex::new(WorkspaceTypeSpec::read)),
             exports: Arc::new(NamedIndex::new(spec)),
             rbac: Arc::default(),
@@ -67,8 +67,10 @@ impl Indexes {
         let entry = (change.kind != ChangeKind::Deleted).then_some(&*change.entry);
         let system = table.segment == Segment::CustomResources;
         match (&*table.gr.group, &*table.gr.resource) {
-            (group::APIEXTENSIONS, "customresourcedefinitions") => self.tiers.apply_crd(key, entry),
-            (group::APIS, "apibindings") if system => self.tiers.apply_binding(key, entry),
+            (group::APIEXTENSIONS, "customresourcedefinitions") => {
+                self.resolver.apply_crd(key, entry)
+            }
+            (group::APIS, "apibindings") if system => self.resolver.apply_binding(key, entry),
             (group::APIS, "apiexports") if system => {
                 self.paths.apply_export(key, entry);
                 self.exports.apply(&table.segment, key, entry);
@@ -107,7 +109,7 @@ impl Indexes {
         WorkspaceAuthorizer {
             clusters: self.clusters.clone(),
             rbac: self.rbac.clone(),
-            tiers: self.tiers.clone(),
+            resolver: self.resolver.clone(),
             exports: self.exports.clone(),
         }
     }

@@ -39,7 +39,7 @@ use self::watches::{DefinitionState, WatchSignals};
 use crate::names::system;
 
 /// The shard's [`Resolver`].
-pub struct Tiers {
+pub struct ShardResolver {
     builtins: Vec<Arc<ResourceInfo>>,
     state: RwLock<State>,
 }
@@ -63,7 +63,7 @@ struct State {
     claims: NameClaims,
 }
 
-impl Tiers {
+impl ShardResolver {
     /// `builtins` must be in discovery order.
     pub fn new(builtins: Vec<Arc<ResourceInfo>>) -> Self {
         let common = Arc::new(ResourceView::common(&builtins, &[]));
@@ -334,7 +334,7 @@ impl State {
     }
 }
 
-impl Resolver for Tiers {
+impl Resolver for ShardResolver {
     fn resolve(
         &self,
         scope: &ClusterScope,

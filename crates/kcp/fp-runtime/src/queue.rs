@@ -131,15 +131,15 @@ impl Queue {
     /// Adds a key after a delay, unless it is already due sooner.
     pub fn add_after(&self, key: ObjectKey, delay: Duration) {
         let mut state = self.state.lock();
-        let at = Instant::now() + delay;
+        let deadline = Instant::now() + delay;
         if let Some(&(due, sequence)) = state.due.get(&key) {
-            if due <= at {
+            if due <= deadline {
                 return;
             }
             state.delayed.remove(&(due, sequence));
         }
         state.next_sequence += 1;
-        let position = (at, state.next_sequence);
+        let position = (deadline, state.next_sequence);
         state.delayed.insert(position, key.clone());
         state.due.insert(key, position);
         drop(state);

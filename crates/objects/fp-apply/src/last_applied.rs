@@ -2,7 +2,7 @@
 //! annotation do not cause conflicts (`managedfields/internal/lastapplied*.go`).
 
 use fp_object::meta::Meta;
-use fp_object::object_meta::ANNOTATIONS_MAX;
+use fp_object::object_meta::ANNOTATION_BYTES_MAX;
 use fp_object::{Object, Value, json};
 use fp_schema::merge::Schema;
 
@@ -45,7 +45,7 @@ pub fn update_annotation(object: &mut Object, config: &Object) {
     let annotations = object.map_mut(&["metadata", "annotations"]);
     let length = |value: &Value| value.as_str().map_or(0, str::len);
     let total: usize = annotations.iter().map(|(key, value)| key.len() + length(value)).sum();
-    if total > ANNOTATIONS_MAX {
+    if total > ANNOTATION_BYTES_MAX {
         annotations.remove(ANNOTATION);
     }
 }

@@ -2,7 +2,7 @@
 //! enforced yet, so creating them is rejected. Existing objects can be read, updated and deleted.
 
 use fp_object::meta::Meta;
-use fp_object::names::name_is_dns_subdomain;
+use fp_object::names::validate_subdomain_name;
 use fp_object::{Object, Value};
 use fp_schema::{Strategy, Subresource};
 use serde_json::json;
@@ -13,7 +13,7 @@ use crate::strategy::DEFAULT_STRATEGY;
 const BASE: Strategy = Strategy {
     prepare_create: |object| object.set_meta("generation", 1),
     prepare_update: |object, old, _| rules::bump_generation(object, old, "spec"),
-    validate: |object| rules::validate_meta(object, false, name_is_dns_subdomain),
+    validate: |object| rules::validate_meta(object, false, validate_subdomain_name),
     validate_update: rules::validate_meta_update_only,
     allow_unconditional_update: false,
     ..DEFAULT_STRATEGY
@@ -22,12 +22,12 @@ const BASE: Strategy = Strategy {
 pub const WEBHOOKS: Strategy = Strategy {
     default: default_webhooks,
     prepare_update: |object, old, _| rules::bump_generation(object, old, "webhooks"),
-    create_unimplemented: Some("Webhook admission"),
+    unimplemented_feature: Some("Webhook admission"),
     ..BASE
 };
 
 pub const POLICY: Strategy =
-    Strategy { default: default_policy, create_unimplemented: Some("Policy admission"), ..BASE };
+    Strategy { default: default_policy, unimplemented_feature: Some("Policy admission"), ..BASE };
 
 pub const POLICY_WITH_STATUS: Strategy = Strategy {
     prepare_create: |object| {
@@ -44,7 +44,7 @@ pub const POLICY_WITH_STATUS: Strategy = Strategy {
 
 pub const BINDING: Strategy = Strategy {
     default: |object| default_constraints(object.map_mut(&["spec"]), "matchResources"),
-    create_unimplemented: Some("Policy admission"),
+    unimplemented_feature: Some("Policy admission"),
     ..BASE
 };
 
@@ -75,8 +75,8 @@ fn default_policy(object: &mut Object) {
     default_constraints(spec, "matchConstraints");
 }
 
-fn default_constraints(spec: &mut Object, member: &str) {
-    let Some(constraints) = rules::object_mut(spec, member) else { return };
+fn default_constraints(spec: &mut Object, field: &str) {
+    let Some(constraints) = rules::object_mut(spec, field) else { return };
     rules::set_default(constraints, "matchPolicy", "Equivalent");
     rules::set_default(constraints, "namespaceSelector", json!({}));
     rules::set_default(constraints, "objectSelector", json!({}));

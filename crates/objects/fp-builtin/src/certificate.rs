@@ -22,7 +22,7 @@ pub const STRATEGY: Strategy = Strategy {
         _ => &[&["spec"], &["status"]],
     },
     subresources: &["approval"],
-    create_unimplemented: Some("Certificate signing"),
+    unimplemented_feature: Some("Certificate signing"),
     ..DEFAULT_STRATEGY
 };
 

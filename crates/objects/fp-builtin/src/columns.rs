@@ -174,8 +174,8 @@ fn format_age(timestamp: Option<&Value>) -> String {
     }
 }
 
-fn map_len(object: &Object, member: &str) -> usize {
-    object.get(member).and_then(Value::as_object).map_or(0, Object::len)
+fn map_len(object: &Object, field: &str) -> usize {
+    object.get(field).and_then(Value::as_object).map_or(0, Object::len)
 }
 
 fn or_none(text: &str) -> &str {
@@ -259,12 +259,12 @@ fn certificate_status(object: &Object) -> String {
 
 /// Returns an event's field by its core/v1 name. Works for events of either API group.
 fn event_member<'a>(object: &'a Object, core: &'static str) -> Option<&'a Value> {
-    let member = crate::core_v1::event::field_name(object, core);
-    object.get(member).filter(|v| !v.is_null())
+    let field = crate::core_v1::event::field_name(object, core);
+    object.get(field).filter(|v| !v.is_null())
 }
 
-fn event_text<'a>(object: &'a Object, member: &'static str, inner: &str) -> &'a str {
-    event_member(object, member).and_then(|v| v.get(inner)).and_then(Value::as_str).unwrap_or("")
+fn event_text<'a>(object: &'a Object, field: &'static str, inner: &str) -> &'a str {
+    event_member(object, field).and_then(|v| v.get(inner)).and_then(Value::as_str).unwrap_or("")
 }
 
 fn event_object(object: &Object) -> Value {

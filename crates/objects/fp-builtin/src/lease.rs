@@ -27,15 +27,15 @@ pub const STRATEGY: Strategy = Strategy {
 
 /// Drops the coordinated leader election fields unless the stored Lease already has them.
 fn prepare_update(object: &mut Object, old: &Object, _sub: Subresource) {
-    for member in COORDINATED_ELECTION_FIELDS {
-        if old.at(&["spec", member]).is_none() {
-            object.remove_at(&["spec", member]);
+    for field in COORDINATED_ELECTION_FIELDS {
+        if old.at(&["spec", field]).is_none() {
+            object.remove_at(&["spec", field]);
         }
     }
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, true, names::name_is_dns_subdomain);
+    let mut errors = rules::validate_meta(object, true, names::validate_subdomain_name);
     validate_spec(object, &mut errors);
     errors
 }
@@ -47,7 +47,7 @@ fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<Fiel
 }
 
 fn validate_spec(object: &Object, errors: &mut Vec<FieldError>) {
-    let number = |member| object.at(&["spec", member]).and_then(Value::as_i64);
+    let number = |field| object.at(&["spec", field]).and_then(Value::as_i64);
     if let Some(seconds) = number("leaseDurationSeconds").filter(|n| *n <= 0) {
         let path = "spec.leaseDurationSeconds";
         errors.push(FieldError::invalid(path, seconds, "must be greater than 0"));
@@ -61,7 +61,7 @@ fn validate_spec(object: &Object, errors: &mut Vec<FieldError>) {
         // Go repeats the field name in this path.
         let path = "spec.strategy.strategy";
         if strategy.contains('/') {
-            for message in names::is_qualified_name(strategy) {
+            for message in names::qualified_name_errors(strategy) {
                 errors.push(FieldError::invalid(path, strategy, message));
             }
         } else if strategy != "OldestEmulationVersion" {

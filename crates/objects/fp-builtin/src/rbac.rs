@@ -1,7 +1,7 @@
 //! Roles and role bindings (`pkg/apis/rbac/validation`). Their names can be any valid path segment.
 
 use fp_object::field::{FieldError, Path};
-use fp_object::names::{name_is_dns_subdomain, name_is_path_segment};
+use fp_object::names::{validate_path_segment_name, validate_subdomain_name};
 use fp_object::selector::validate_label_selector;
 use fp_object::{Object, Value};
 use fp_schema::{Strategy, Subresource};
@@ -69,7 +69,7 @@ fn validate_update(
     errors.extend(rules::validate_meta_update(object, old));
     if object.get("roleRef") != old.get("roleRef") {
         // Go prints the internal type, which has no JSON tags.
-        let role = |member| rules::text(object, &["roleRef", member]);
+        let role = |field| rules::text(object, &["roleRef", field]);
         let bad = json!({"APIGroup": role("apiGroup"), "Kind": role("kind"), "Name": role("name")});
         errors.push(FieldError::invalid("roleRef", bad, "cannot change roleRef"));
     }
@@ -77,7 +77,7 @@ fn validate_update(
 }
 
 fn validate_role(object: &Object, namespaced: bool) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, namespaced, name_is_path_segment);
+    let mut errors = rules::validate_meta(object, namespaced, validate_path_segment_name);
     let path = Path::Root.child("rules");
     for (index, rule) in rules::list(object, &["rules"]).iter().enumerate() {
         if let Some(rule) = rule.as_object() {
@@ -103,7 +103,7 @@ fn validate_role(object: &Object, namespaced: bool) -> Vec<FieldError> {
 }
 
 fn validate_rule(rule: &Object, namespaced: bool, path: Path<'_>, errors: &mut Vec<FieldError>) {
-    let has = |member: &str| !rules::list(rule, &[member]).is_empty();
+    let has = |field: &str| !rules::list(rule, &[field]).is_empty();
     if !has("verbs") {
         let detail = "verbs must contain at least one value";
         errors.push(FieldError::required(path.child("verbs"), detail));
@@ -131,8 +131,8 @@ fn validate_rule(rule: &Object, namespaced: bool, path: Path<'_>, errors: &mut V
 }
 
 fn validate_binding(object: &Object, namespaced: bool) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, namespaced, name_is_path_segment);
-    let role = |member| rules::text(object, &["roleRef", member]);
+    let mut errors = rules::validate_meta(object, namespaced, validate_path_segment_name);
+    let role = |field| rules::text(object, &["roleRef", field]);
     if role("apiGroup") != GROUP {
         errors.push(FieldError::not_supported("roleRef.apiGroup", role("apiGroup"), &[GROUP]));
     }
@@ -143,7 +143,7 @@ fn validate_binding(object: &Object, namespaced: bool) -> Vec<FieldError> {
     if role("name").is_empty() {
         errors.push(FieldError::required("roleRef.name", ""));
     } else {
-        for message in name_is_path_segment(role("name"), false) {
+        for message in validate_path_segment_name(role("name"), false) {
             errors.push(FieldError::invalid("roleRef.name", role("name"), message));
         }
     }
@@ -171,7 +171,7 @@ fn validate_subject(
     match field("kind") {
         "ServiceAccount" => {
             if !name.is_empty() {
-                for message in name_is_dns_subdomain(name, false) {
+                for message in validate_subdomain_name(name, false) {
                     errors.push(FieldError::invalid(path.child("name"), name, message));
                 }
             }

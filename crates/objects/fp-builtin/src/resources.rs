@@ -126,8 +126,13 @@ static ROWS: &[Row] = &[
         columns::CONFIG_MAP,
     )
     .with_short_names(&["cm"]),
-    row(("", "events", "Event", Namespaced), &event::CORE, &tables::core::EVENT, columns::EVENT)
-        .with_short_names(&["ev"]),
+    row(
+        ("", "events", "Event", Namespaced),
+        &event::CORE_STRATEGY,
+        &tables::core::EVENT,
+        columns::EVENT,
+    )
+    .with_short_names(&["ev"]),
     row(
         ("", "namespaces", "Namespace", Cluster),
         &namespace::STRATEGY,
@@ -288,7 +293,7 @@ static ROWS: &[Row] = &[
     .in_api_extensions(),
     row(
         ("events.k8s.io", "events", "Event", Namespaced),
-        &event::EVENTS,
+        &event::EVENTS_GROUP_STRATEGY,
         &tables::events::EVENT,
         columns::EVENT,
     )
@@ -347,7 +352,7 @@ pub fn stored_gv(info: &ResourceInfo) -> Gv {
 /// It hashes the stored group, version and kind. kcp prepends the cluster name, which is empty for
 /// built-ins (`discovery.StorageVersionHash`).
 pub fn storage_version_hash(info: &ResourceInfo) -> Option<String> {
-    if info.strategy.is_some_and(|s| s.virtual_only) {
+    if info.strategy.is_some_and(|s| s.never_stored) {
         return None;
     }
     let Gv { group, version } = stored_gv(info);

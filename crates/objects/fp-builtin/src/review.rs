@@ -1,4 +1,4 @@
-//! Access reviews (`pkg/apis/authorization/validation`). The server evaluates these objects without
+//! Access, token and self-subject reviews (`pkg/apis/authorization/validation`). The server evaluates these objects without
 //! storing them.
 
 use fp_object::field::FieldError;
@@ -9,13 +9,13 @@ use serde_json::json;
 use crate::rules;
 use crate::strategy::DEFAULT_STRATEGY;
 
-pub const BASE: Strategy = Strategy { virtual_only: true, ..DEFAULT_STRATEGY };
+pub const BASE: Strategy = Strategy { never_stored: true, ..DEFAULT_STRATEGY };
 
-pub const TOKEN: Strategy = Strategy { create_unimplemented: Some("Token review"), ..BASE };
+pub const TOKEN: Strategy = Strategy { unimplemented_feature: Some("Token review"), ..BASE };
 
 pub const SUBJECT: Strategy = Strategy {
     validate: |object| {
-        let mut errors = validate_attributes(object, true);
+        let mut errors = validate_spec(object, true);
         validate_empty_metadata(object, false, &mut errors);
         errors
     },
@@ -24,7 +24,7 @@ pub const SUBJECT: Strategy = Strategy {
 
 pub const SELF_SUBJECT: Strategy = Strategy {
     validate: |object| {
-        let mut errors = validate_attributes(object, false);
+        let mut errors = validate_spec(object, false);
         validate_empty_metadata(object, false, &mut errors);
         errors
     },
@@ -34,7 +34,7 @@ pub const SELF_SUBJECT: Strategy = Strategy {
 pub const LOCAL_SUBJECT: Strategy = Strategy { validate: validate_local_subject, ..BASE };
 
 fn validate_local_subject(object: &Object) -> Vec<FieldError> {
-    let mut errors = validate_attributes(object, true);
+    let mut errors = validate_spec(object, true);
     validate_empty_metadata(object, true, &mut errors);
     if object.get("spec").is_some_and(|s| s.get("resourceAttributes").is_some()) {
         let namespace = rules::text(object, &["spec", "resourceAttributes", "namespace"]);
@@ -57,7 +57,7 @@ fn non_resource_attributes(object: &Object) -> Option<Value> {
     Some(json!({"Path": field("path"), "Verb": field("verb")}))
 }
 
-fn validate_attributes(object: &Object, requires_subject: bool) -> Vec<FieldError> {
+fn validate_spec(object: &Object, requires_subject: bool) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let Some(spec) = object.get("spec").and_then(Value::as_object) else { return errors };
     let resource = spec.get("resourceAttributes").and_then(Value::as_object);
@@ -80,19 +80,20 @@ fn validate_attributes(object: &Object, requires_subject: bool) -> Vec<FieldErro
         let detail = "at least one of user or group must be specified";
         errors.push(FieldError::invalid("spec.user", "", detail));
     }
-    for member in ["fieldSelector", "labelSelector"] {
-        if let Some(selector) = resource.and_then(|r| r.get(member)).and_then(Value::as_object) {
-            validate_selector(member, selector, &mut errors);
+    for field in ["fieldSelector", "labelSelector"] {
+        if let Some(selector) = resource.and_then(|r| r.get(field)).and_then(Value::as_object) {
+            validate_selector(field, selector, &mut errors);
         }
     }
     errors
 }
 
-fn validate_selector(member: &str, selector: &Object, errors: &mut Vec<FieldError>) {
-    let path = format!("spec.resourceAttributes.{member}");
+fn validate_selector(field: &str, selector: &Object, errors: &mut Vec<FieldError>) {
+    let path = format!("spec.resourceAttributes.{field}");
     let raw = rules::text(selector, &["rawSelector"]);
     match (raw.is_empty(), rules::list(selector, &["requirements"]).is_empty()) {
         (false, false) => {
+            // The typo matches Kubernetes.
             let detail = "may not specified at the same time as requirements";
             errors.push(FieldError::invalid(format!("{path}.rawSelector"), raw, detail));
         }

@@ -34,16 +34,16 @@ pub fn no_field_value(_object: &Object, _label: &str) -> String {
 }
 
 /// Resets `member` to its value in `old`.
-pub fn restore(object: &mut Object, old: &Object, member: &str) {
-    match old.get(member) {
-        Some(value) => drop(object.insert(member.to_owned(), value.clone())),
-        None => drop(object.remove(member)),
+pub fn restore(object: &mut Object, old: &Object, field: &str) {
+    match old.get(field) {
+        Some(value) => drop(object.insert(field.to_owned(), value.clone())),
+        None => drop(object.remove(field)),
     }
 }
 
 /// Increments the generation if `member` has changed.
-pub fn bump_generation(object: &mut Object, old: &Object, member: &str) {
-    if object.get(member) != old.get(member) {
+pub fn bump_generation(object: &mut Object, old: &Object, field: &str) {
+    if object.get(field) != old.get(field) {
         object.set_meta("generation", old.generation() + 1);
     }
 }

@@ -18,6 +18,6 @@ pub(crate) const DEFAULT_STRATEGY: Strategy = Strategy {
     reset_fields: |_| &[],
     subresources: &[],
     grace_secs: None,
-    create_unimplemented: None,
-    virtual_only: false,
+    unimplemented_feature: None,
+    never_stored: false,
 };

@@ -408,7 +408,7 @@ fn defaults_webhooks() {
 fn lists_unimplemented_features() {
     let mut out = String::new();
     for info in fp_builtin::resources() {
-        if let Some(part) = info.strategy.and_then(|s| s.create_unimplemented) {
+        if let Some(part) = info.strategy.and_then(|s| s.unimplemented_feature) {
             out.push_str(&format!("{}: {part}\n", info.gr));
         }
     }

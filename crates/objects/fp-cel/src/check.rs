@@ -217,12 +217,12 @@ impl Checker<'_> {
     /// Returns the first identifier and the full dotted name of a chain of selections.
     fn qualified_name(&self, id: Id) -> Option<(Arc<str>, String)> {
         let mut names = Vec::new();
-        let mut at = id;
+        let mut current = id;
         let first = loop {
-            match self.ast.kind(at) {
+            match self.ast.kind(current) {
                 ExprKind::Select { operand, field, test_only: false } => {
                     names.push(field.clone());
-                    at = *operand;
+                    current = *operand;
                 }
                 ExprKind::Ident(name) => break name.clone(),
                 _ => return None,

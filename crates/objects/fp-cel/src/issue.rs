@@ -3,9 +3,9 @@
 use std::fmt;
 
 /// The maximum number of stored issues. Further issues are only counted.
-pub const MAX_ISSUES: usize = 100;
+pub const ISSUES_MAX: usize = 100;
 /// The maximum length in bytes of a source line that is quoted in an error.
-const MAX_SNIPPET: usize = 16_384;
+const SNIPPET_MAX: usize = 16_384;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Issue {
@@ -24,7 +24,7 @@ pub struct Issues {
 impl Issues {
     pub fn push(&mut self, offset: Option<u32>, message: impl Into<String>) {
         self.n += 1;
-        if self.n <= MAX_ISSUES {
+        if self.n <= ISSUES_MAX {
             self.list.push(Issue { offset, message: message.into() });
         }
     }
@@ -58,8 +58,8 @@ impl fmt::Display for DisplayIssues<'_> {
             }
             self.write_issue(f, issue)?;
         }
-        if self.issues.n > MAX_ISSUES {
-            write!(f, "\n{} more errors were truncated", self.issues.n - MAX_ISSUES)?;
+        if self.issues.n > ISSUES_MAX {
+            write!(f, "\n{} more errors were truncated", self.issues.n - ISSUES_MAX)?;
         }
         Ok(())
     }
@@ -78,7 +78,7 @@ impl DisplayIssues<'_> {
         write!(f, "ERROR: <input>:{line}:{column}: {}", issue.message)?;
         let rest = &self.text[start..];
         let snippet = &rest[..rest.find('\n').unwrap_or(rest.len())];
-        if self.text.is_empty() || snippet.len() > MAX_SNIPPET {
+        if self.text.is_empty() || snippet.len() > SNIPPET_MAX {
             return Ok(());
         }
         write!(f, "\n | {}\n | ", snippet.replace('\t', " "))?;

@@ -20,15 +20,15 @@ pub fn now_micro() -> String {
 
 /// Formats a `metav1.Time`: in UTC, truncated to whole seconds.
 pub fn format(at: OffsetDateTime) -> String {
-    let at = at.to_offset(UtcOffset::UTC);
+    let time = at.to_offset(UtcOffset::UTC);
     format!(
         "{:04}-{:02}-{:02}T{:02}:{:02}:{:02}Z",
-        at.year(),
-        u8::from(at.month()),
-        at.day(),
-        at.hour(),
-        at.minute(),
-        at.second()
+        time.year(),
+        u8::from(time.month()),
+        time.day(),
+        time.hour(),
+        time.minute(),
+        time.second()
     )
 }
 

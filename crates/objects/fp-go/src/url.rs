@@ -9,7 +9,7 @@ use super::quote;
 use escape::{Mode, escape, is_valid_escaped_path, unescape};
 
 /// Go's limit on the number of query parameters (`urlmaxqueryparams`).
-const MAX_QUERY_PARAMS: usize = 10_000;
+const QUERY_PARAMS_MAX: usize = 10_000;
 
 /// A parsed URL.
 #[derive(Clone, Debug, Default)]
@@ -207,7 +207,7 @@ impl Url {
 
     /// Returns the query parameters in order, skipping malformed ones.
     pub fn query(&self) -> Vec<(Vec<u8>, Vec<u8>)> {
-        if self.raw_query.bytes().filter(|b| *b == b'&').count() >= MAX_QUERY_PARAMS {
+        if self.raw_query.bytes().filter(|b| *b == b'&').count() >= QUERY_PARAMS_MAX {
             return Vec::new();
         }
         let parts = self.raw_query.split('&').filter(|p| !p.is_empty() && !p.contains(';'));

@@ -27,17 +27,17 @@ use crate::{Object, Value};
 /// The maximum nesting depth of a body. Go allows 10,000 levels. Our limit is lower because
 /// dropping, cloning, comparing, encoding and validating a value all recurse and must fit in
 /// [`STACK_BYTES`].
-pub const MAX_DEPTH: usize = 2_500;
+pub const DEPTH_MAX: usize = 2_500;
 /// The stack size of threads that process JSON values. The worst measured recursion used 2 KiB per
 /// level in a debug build, or 5 MiB in total. Untouched pages cost no memory.
 pub const STACK_BYTES: usize = 32 << 20;
 /// The maximum number of duplicate keys reported, as in `sigs.k8s.io/json`.
-const MAX_STRICT_ERRORS: usize = 100;
+const STRICT_ERRORS_MAX: usize = 100;
 /// The maximum number of duplicate keys examined. Building the path of each one takes time
 /// proportional to its depth.
-const MAX_DUPLICATES: usize = 10 * MAX_STRICT_ERRORS;
+const DUPLICATES_MAX: usize = 10 * STRICT_ERRORS_MAX;
 /// The maximum memory for a decoded body, estimated using [`OBJECT_BYTES`] and [`VALUE_BYTES`].
-pub const MAX_BYTES: usize = 40 << 20;
+pub const BYTES_MAX: usize = 40 << 20;
 /// The estimated size of a non-empty object. Its map allocates room for 11 members on the first
 /// insert.
 pub const OBJECT_BYTES: usize = 640;
@@ -49,11 +49,11 @@ pub enum Error {
     /// value`.
     #[error("{0}")]
     Syntax(String),
-    /// The nesting exceeds [`MAX_DEPTH`].
-    #[error("exceeded max depth of {MAX_DEPTH}")]
+    /// The nesting exceeds [`DEPTH_MAX`].
+    #[error("exceeded max depth of {DEPTH_MAX}")]
     TooDeep,
-    /// The decoded values would need more than [`MAX_BYTES`].
-    #[error("decoded body exceeds the memory limit of {MAX_BYTES} bytes")]
+    /// The decoded values would need more than [`BYTES_MAX`].
+    #[error("decoded body exceeds the memory limit of {BYTES_MAX} bytes")]
     TooManyValues,
     /// A number is out of range for an `f64`.
     #[error("json: cannot unmarshal number {0} into Go value of type float64")]
@@ -98,7 +98,7 @@ pub(crate) fn is_spliceable(text: &[u8]) -> bool {
 
 /// Decodes any JSON value and returns it with its duplicate field errors.
 pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
-    parse(body, MAX_BYTES)
+    parse(body, BYTES_MAX)
 }
 
 fn parse(body: &[u8], bytes_max: usize) -> Result<(Value, Vec<String>), Error> {
@@ -212,7 +212,7 @@ impl<'a> Parser<'a> {
         }
         let value = match self.peek()? {
             open @ (b'{' | b'[') => {
-                if self.stack.len() >= MAX_DEPTH {
+                if self.stack.len() >= DEPTH_MAX {
                     return Err(Error::TooDeep);
                 }
                 self.offset += 1;
@@ -472,7 +472,7 @@ impl<'a> Parser<'a> {
     /// Records a duplicate `key` in the innermost object.
     fn record_duplicate(&mut self, key: &str) {
         self.n_duplicates += 1;
-        if self.n_duplicates > MAX_DUPLICATES || self.strict_errors.len() >= MAX_STRICT_ERRORS {
+        if self.n_duplicates > DUPLICATES_MAX || self.strict_errors.len() >= STRICT_ERRORS_MAX {
             return;
         }
         let mut path = String::new();
@@ -589,13 +589,13 @@ mod tests {
         // Recursive operations on a value of maximum depth must fit in `STACK_BYTES`.
         let recurse = move || {
             let (deepest, _) =
-                decode_value(nested(MAX_DEPTH).as_bytes()).expect("the maximum depth is accepted");
-            assert_eq!(to_string(&deepest.clone()), nested(MAX_DEPTH));
-            assert_eq!(depth(&deepest), MAX_DEPTH);
+                decode_value(nested(DEPTH_MAX).as_bytes()).expect("the maximum depth is accepted");
+            assert_eq!(to_string(&deepest.clone()), nested(DEPTH_MAX));
+            assert_eq!(depth(&deepest), DEPTH_MAX);
         };
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(recurse);
         thread.expect("start a thread").join().expect("the thread does not panic");
-        assert_eq!(decode_value(nested(MAX_DEPTH + 1).as_bytes()), Err(Error::TooDeep));
+        assert_eq!(decode_value(nested(DEPTH_MAX + 1).as_bytes()), Err(Error::TooDeep));
         assert_eq!(decode_value("{\"a\":".repeat(1_000_000).as_bytes()), Err(Error::TooDeep));
     }
 }

@@ -22,23 +22,23 @@ pub const FIELD_MANAGER_MAX: usize = 128;
 pub type NameFn = fn(&str, bool) -> Vec<String>;
 
 /// Equivalent to `NameIsDNSSubdomain`.
-pub fn name_is_dns_subdomain(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1123_subdomain(&mask_trailing_dash(name, prefix))
+pub fn validate_subdomain_name(name: &str, prefix: bool) -> Vec<String> {
+    dns1123_subdomain_errors(&mask_trailing_dash(name, prefix))
 }
 
 /// Equivalent to `NameIsDNSLabel`, the rule for namespace names.
-pub fn name_is_dns_label(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1123_label(&mask_trailing_dash(name, prefix))
+pub fn validate_dns_label_name(name: &str, prefix: bool) -> Vec<String> {
+    dns1123_label_errors(&mask_trailing_dash(name, prefix))
 }
 
 /// Equivalent to `NameIsDNS1035Label`.
-pub fn name_is_dns1035_label(name: &str, prefix: bool) -> Vec<String> {
-    is_dns1035_label(&mask_trailing_dash(name, prefix))
+pub fn validate_dns1035_name(name: &str, prefix: bool) -> Vec<String> {
+    dns1035_label_errors(&mask_trailing_dash(name, prefix))
 }
 
 /// Equivalent to `IsValidPathSegmentName`, the minimum requirement for a name in a URL or storage
 /// key. This is the only rule for RBAC names.
-pub fn name_is_path_segment(name: &str, prefix: bool) -> Vec<String> {
+pub fn validate_path_segment_name(name: &str, prefix: bool) -> Vec<String> {
     if !prefix && matches!(name, "." | "..") {
         return vec![format!("may not be '{name}'")];
     }
@@ -64,7 +64,7 @@ fn mask_trailing_dash(name: &str, prefix: bool) -> std::borrow::Cow<'_, str> {
 }
 
 /// Validates an RFC 1123 label.
-pub fn is_dns1123_label(value: &str) -> Vec<String> {
+pub fn dns1123_label_errors(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, LABEL_MAX);
     if !is_label(value) {
         if is_subdomain(value) {
@@ -81,7 +81,7 @@ pub fn is_dns1123_label(value: &str) -> Vec<String> {
 }
 
 /// Validates an RFC 1123 subdomain.
-pub fn is_dns1123_subdomain(value: &str) -> Vec<String> {
+pub fn dns1123_subdomain_errors(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, SUBDOMAIN_MAX);
     out.extend(subdomain_format_error(value));
     out
@@ -98,7 +98,7 @@ fn subdomain_format_error(value: &str) -> Option<String> {
 }
 
 /// Validates an RFC 1035 label, as used for Service names and CRD plurals.
-pub fn is_dns1035_label(value: &str) -> Vec<String> {
+pub fn dns1035_label_errors(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, LABEL_MAX);
     if !(is_label(value) && value.starts_with(|c: char| c.is_ascii_lowercase())) {
         out.push(regex_error(
@@ -112,7 +112,7 @@ pub fn is_dns1035_label(value: &str) -> Vec<String> {
 
 /// Validates a `[prefix/]name`, as used for label keys, lowercased annotation keys, finalizers and
 /// condition types.
-pub fn is_qualified_name(value: &str) -> Vec<String> {
+pub fn qualified_name_errors(value: &str) -> Vec<String> {
     const FORMAT_MESSAGE: &str = "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character";
     let format_error = |lead: &str| {
         format!(
@@ -152,7 +152,7 @@ pub fn is_qualified_name(value: &str) -> Vec<String> {
 }
 
 /// Validates a label value.
-pub fn is_label_value(value: &str) -> Vec<String> {
+pub fn label_value_errors(value: &str) -> Vec<String> {
     let mut out: Vec<String> = too_long_bytes(value, LABEL_MAX).into_iter().collect();
     if !value.is_empty() && !is_label_text(value) {
         out.push(regex_error(
@@ -165,7 +165,7 @@ pub fn is_label_value(value: &str) -> Vec<String> {
 }
 
 /// Validates a ConfigMap or Secret key.
-pub fn is_config_map_key(value: &str) -> Vec<String> {
+pub fn config_map_key_errors(value: &str) -> Vec<String> {
     let mut out = too_long_characters(value, SUBDOMAIN_MAX);
     if value.is_empty() || !value.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
     {
@@ -279,7 +279,7 @@ mod tests {
         let long = "a".repeat(64);
         let names = ["a", "a-1", "a.b", "", "A", "-a", "a-", "a..b", "1a", "é", &long];
         check(
-            is_dns1123_label,
+            dns1123_label_errors,
             &names,
             expect![[r#"
             "a": 
@@ -296,7 +296,7 @@ mod tests {
         "#]],
         );
         check(
-            is_dns1123_subdomain,
+            dns1123_subdomain_errors,
             &["a.b", "a..b", ".a", "A.b", &"a.".repeat(130)],
             expect![[r#"
                 "a.b": 
@@ -307,7 +307,7 @@ mod tests {
             "#]],
         );
         check(
-            is_dns1035_label,
+            dns1035_label_errors,
             &["a1", "1a", "a.b"],
             expect![[r#"
             "a1": 
@@ -321,7 +321,7 @@ mod tests {
     fn labels() {
         let long = "a".repeat(64);
         check(
-            is_qualified_name,
+            qualified_name_errors,
             &[
                 "a",
                 "A_b.c",
@@ -354,7 +354,7 @@ mod tests {
             "#]],
         );
         check(
-            is_label_value,
+            label_value_errors,
             &["", "A.b_c-1", "-a", "a b", &long],
             expect![[r#"
             "": 
@@ -369,7 +369,7 @@ mod tests {
     #[test]
     fn other_names() {
         check(
-            is_config_map_key,
+            config_map_key_errors,
             &["a.B_c-1", ".", "..", "..a", "", "a/b"],
             expect![[r#"
             "a.B_c-1": 
@@ -381,7 +381,7 @@ mod tests {
         "#]],
         );
         check(
-            |n| name_is_path_segment(n, false),
+            |n| validate_path_segment_name(n, false),
             &["a", ".", "..", "a/b%c", "a\0", ""],
             expect![[r#"
             "a": 
@@ -393,7 +393,7 @@ mod tests {
         "#]],
         );
         check(
-            |n| name_is_dns_subdomain(n, true),
+            |n| validate_subdomain_name(n, true),
             &["a-", "-", "a.-", "a", "-a-"],
             expect![[r#"
             "a-": 
@@ -409,7 +409,7 @@ mod tests {
     fn generated_names() {
         let name = generate("web-");
         assert!(
-            name.starts_with("web-") && name.len() == 9 && is_dns1123_label(&name).is_empty(),
+            name.starts_with("web-") && name.len() == 9 && dns1123_label_errors(&name).is_empty(),
             "{name}"
         );
         assert_eq!(generate(&"a".repeat(80)).len(), 63);

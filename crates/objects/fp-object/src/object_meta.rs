@@ -11,7 +11,7 @@ use crate::names::{self, NameFn};
 use crate::{Object, Value, json};
 
 /// The maximum total size of an object's annotations, in bytes.
-pub const ANNOTATIONS_MAX: usize = 256 * 1024;
+pub const ANNOTATION_BYTES_MAX: usize = 256 * 1024;
 /// The maximum length of a subresource name in `managedFields`, in bytes.
 const SUBRESOURCE_MAX: usize = 256;
 
@@ -41,7 +41,7 @@ pub fn validate(
     match (namespaced, namespace.is_empty()) {
         (true, true) => out.push(FieldError::required(namespace_path, "")),
         (true, false) => {
-            let errors = names::name_is_dns_label(namespace, false).into_iter();
+            let errors = names::validate_dns_label_name(namespace, false).into_iter();
             out.extend(errors.map(|m| FieldError::invalid(namespace_path, namespace, m)));
         }
         (false, true) => {}
@@ -56,7 +56,7 @@ pub fn validate(
             "must be greater than or equal to 0",
         ));
     }
-    validate_maps_and_owners(object, path, &mut out);
+    validate_labels_annotations_and_owners(object, path, &mut out);
     validate_finalizers(&object.finalizers(), path.child("finalizers"), &mut out);
     validate_managed_fields(object, path.child("managedFields"), &mut out);
     out
@@ -108,7 +108,7 @@ pub fn validate_update(new: &Object, old: &Object, path: Path<'_>) -> Vec<FieldE
             out.push(FieldError::invalid(path.child(key), new.clone(), IMMUTABLE));
         }
     }
-    validate_maps_and_owners(new, path, &mut out);
+    validate_labels_annotations_and_owners(new, path, &mut out);
     validate_managed_fields(new, path.child("managedFields"), &mut out);
     out
 }
@@ -122,7 +122,11 @@ fn same_time(a: &Value, b: &Value) -> bool {
     parse(a).is_some_and(|a| parse(b) == Some(a))
 }
 
-fn validate_maps_and_owners(object: &Object, path: Path<'_>, out: &mut Vec<FieldError>) {
+fn validate_labels_annotations_and_owners(
+    object: &Object,
+    path: Path<'_>,
+    out: &mut Vec<FieldError>,
+) {
     if let Some(labels) = object.at(&["metadata", "labels"]).and_then(Value::as_object) {
         validate_labels(labels, path.child("labels"), out);
     }
@@ -143,13 +147,15 @@ pub fn owners(object: &Object) -> &[Value] {
 pub fn validate_labels(labels: &Object, path: Path<'_>, out: &mut Vec<FieldError>) {
     for (key, value) in labels {
         out.extend(
-            names::is_qualified_name(key)
+            names::qualified_name_errors(key)
                 .into_iter()
                 .map(|m| FieldError::invalid(path, key.as_str(), m)),
         );
         let value = value.as_str().unwrap_or("");
         out.extend(
-            names::is_label_value(value).into_iter().map(|m| FieldError::invalid(path, value, m)),
+            names::label_value_errors(value)
+                .into_iter()
+                .map(|m| FieldError::invalid(path, value, m)),
         );
     }
 }
@@ -158,12 +164,12 @@ pub fn validate_labels(labels: &Object, path: Path<'_>, out: &mut Vec<FieldError
 pub fn validate_annotations(annotations: &Object, path: Path<'_>, out: &mut Vec<FieldError>) {
     let mut size = 0;
     for (key, value) in annotations {
-        let errors = names::is_qualified_name(&key.to_lowercase()).into_iter();
+        let errors = names::qualified_name_errors(&key.to_lowercase()).into_iter();
         out.extend(errors.map(|m| FieldError::invalid(path, key.as_str(), m)));
         size += key.len() + value.as_str().map_or(0, str::len);
     }
-    if size > ANNOTATIONS_MAX {
-        out.push(FieldError::too_long(path, ANNOTATIONS_MAX));
+    if size > ANNOTATION_BYTES_MAX {
+        out.push(FieldError::too_long(path, ANNOTATION_BYTES_MAX));
     }
 }
 
@@ -229,7 +235,7 @@ fn validate_finalizers(finalizers: &[&str], path: Path<'_>, out: &mut Vec<FieldE
     const FOREGROUND: &str = "foregroundDeletion";
     for finalizer in finalizers {
         out.extend(
-            names::is_qualified_name(finalizer)
+            names::qualified_name_errors(finalizer)
                 .into_iter()
                 .map(|m| FieldError::invalid(path, *finalizer, m)),
         );
@@ -289,7 +295,7 @@ mod tests {
         want.assert_eq(&lines(&validate(
             &object(metadata),
             namespaced,
-            names::name_is_dns_subdomain,
+            names::validate_subdomain_name,
             path,
         )));
     }
@@ -330,7 +336,7 @@ mod tests {
             "#]],
         );
         check(
-            json!({"name": "a", "namespace": "a.b", "labels": {"-": "-"}, "annotations": {"a b": "x".repeat(ANNOTATIONS_MAX)},
+            json!({"name": "a", "namespace": "a.b", "labels": {"-": "-"}, "annotations": {"a b": "x".repeat(ANNOTATION_BYTES_MAX)},
                 "finalizers": ["a b", "orphan", "foregroundDeletion"]}),
             true,
             expect![[r#"

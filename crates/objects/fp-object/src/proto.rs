@@ -31,7 +31,7 @@ pub use envelope::{
 };
 pub use gojson::to_json;
 
-use crate::json::MAX_BYTES;
+use crate::json::BYTES_MAX;
 
 /// The maximum nesting depth of messages. Kubernetes' own types stay under 20 levels, but JSON
 /// schemas are recursive.
@@ -203,8 +203,8 @@ pub enum Error {
     Tag(u64),
     #[error("exceeded the nesting limit of {DEPTH_MAX} messages")]
     Depth,
-    /// The decoded values would need more than [`MAX_BYTES`].
-    #[error("decoded body exceeds the memory limit of {MAX_BYTES} bytes")]
+    /// The decoded values would need more than [`BYTES_MAX`].
+    #[error("decoded body exceeds the memory limit of {BYTES_MAX} bytes")]
     TooManyValues,
     /// The envelope prefix is missing. The message matches Go's `runtime/serializer/protobuf`.
     #[error(

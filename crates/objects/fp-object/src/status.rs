@@ -139,12 +139,12 @@ impl Status {
     }
 
     /// Returns a 403 error: `configmaps "x" is forbidden: <reason>`.
-    pub fn forbidden(subject: StatusSubject<'_>, reason: impl std::fmt::Display) -> Self {
+    pub fn forbidden(subject: StatusSubject<'_>, detail: impl std::fmt::Display) -> Self {
         let message = match (subject.resource, subject.name) {
-            ("", _) => format!("forbidden: {reason}"),
-            (_, "") => format!("{} is forbidden: {reason}", subject.qualified_resource()),
+            ("", _) => format!("forbidden: {detail}"),
+            (_, "") => format!("{} is forbidden: {detail}", subject.qualified_resource()),
             (_, name) => {
-                format!("{} {} is forbidden: {reason}", subject.qualified_resource(), quote(name))
+                format!("{} {} is forbidden: {detail}", subject.qualified_resource(), quote(name))
             }
         };
         Self::new(403, Reason::Forbidden, message).with_details(subject.details())
@@ -174,12 +174,12 @@ impl Status {
         .with_details(subject.details())
     }
 
-    pub fn conflict(subject: StatusSubject<'_>, reason: impl std::fmt::Display) -> Self {
+    pub fn conflict(subject: StatusSubject<'_>, detail: impl std::fmt::Display) -> Self {
         Self::new(
             409,
             Reason::Conflict,
             format!(
-                "Operation cannot be fulfilled on {} {}: {reason}",
+                "Operation cannot be fulfilled on {} {}: {detail}",
                 subject.qualified_resource(),
                 quote(subject.name)
             ),

@@ -40,8 +40,8 @@ pub fn decode_value(body: &[u8]) -> Result<(Value, Vec<String>), Error> {
     options.emit_comments = false;
     options.bom_inside_document_as_content = true;
     options.block_scalar_eof_without_line_feed = true;
-    options.flow_nesting_limit = json::MAX_DEPTH + 1;
-    options.block_nesting_limit = json::MAX_DEPTH + 1;
+    options.flow_nesting_limit = json::DEPTH_MAX + 1;
+    options.block_nesting_limit = json::DEPTH_MAX + 1;
     let mut builder = Builder::default();
     for event in Parser::new_from_str_with_options(text, options) {
         let (event, span) =
@@ -141,7 +141,7 @@ impl Builder {
                 };
                 let size = *size;
                 charge_copy(&mut self.copied, size)?;
-                if self.stack.len() + size.depth > json::MAX_DEPTH {
+                if self.stack.len() + size.depth > json::DEPTH_MAX {
                     return Err(json::Error::TooDeep.into());
                 }
                 let value = value.clone();
@@ -168,7 +168,7 @@ impl Builder {
     }
 
     fn open(&mut self, container: Container, anchor: usize, line: usize) -> Result<(), Error> {
-        if self.stack.len() >= json::MAX_DEPTH {
+        if self.stack.len() >= json::DEPTH_MAX {
             return Err(json::Error::TooDeep.into());
         }
         if let Some(Frame { container: Container::Map(_, None), .. }) = self.stack.last() {
@@ -188,7 +188,7 @@ impl Builder {
 
     fn charge(&mut self, bytes: usize) -> Result<(), Error> {
         self.n_bytes += bytes;
-        if self.n_bytes <= json::MAX_BYTES {
+        if self.n_bytes <= json::BYTES_MAX {
             Ok(())
         } else {
             Err(json::Error::TooManyValues.into())
@@ -398,7 +398,7 @@ mod tests {
         for deep in ["[".repeat(10_001), "- ".repeat(10_001), "{a: ".repeat(10_001)] {
             assert!(decode(deep.as_bytes()).is_err());
         }
-        let half = json::MAX_DEPTH * 3 / 5;
+        let half = json::DEPTH_MAX * 3 / 5;
         let nested = format!(
             "a: &a {}1{}\nb: {}*a{}",
             "[".repeat(half),

@@ -60,7 +60,7 @@ pub fn size_limit_error(crd: &Object) -> Option<FieldError> {
 /// Validates a new CRD.
 pub fn validate(crd: &Object) -> Vec<FieldError> {
     let metadata = Path::Root.child("metadata");
-    let mut errors = object_meta::validate(crd, false, forms::name_is_dns_subdomain, metadata);
+    let mut errors = object_meta::validate(crd, false, forms::validate_subdomain_name, metadata);
     if crd.annotation(BOUND_CRD).is_none() {
         let group = crd.text(&["spec", "group"]).filter(|g| !g.is_empty()).unwrap_or("core");
         let plural = crd.text(&["spec", "names", "plural"]).unwrap_or("");

@@ -97,8 +97,8 @@ pub struct Field {
 
 impl Map {
     pub fn field(&self, name: &str) -> Option<&Field> {
-        let at = self.fields.binary_search_by(|field| (*field.name).cmp(name)).ok()?;
-        Some(&self.fields[at])
+        let index = self.fields.binary_search_by(|field| (*field.name).cmp(name)).ok()?;
+        Some(&self.fields[index])
     }
 
     /// Returns the type of a member, falling back to `additional` if it is not a declared field.

@@ -105,10 +105,10 @@ pub struct Strategy {
     /// The default deletion grace period, or `None` if deletion is never graceful.
     pub grace_secs: Option<i64>,
     /// If set, creates fail with a 501 error that names this unimplemented feature.
-    pub create_unimplemented: Option<&'static str>,
+    pub unimplemented_feature: Option<&'static str>,
     /// Whether the server computes the response to a create without storing anything, as it does
     /// for reviews.
-    pub virtual_only: bool,
+    pub never_stored: bool,
 }
 
 /// One version of a resource.

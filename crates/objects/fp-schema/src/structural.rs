@@ -3,7 +3,7 @@
 //!
 //! Invariants:
 //!
-//! - A tree has at most [`MAX_DEPTH`] levels and [`MAX_NODES`] nodes, which bounds recursion.
+//! - A tree has at most [`MAX_DEPTH`] levels and [`NODES_MAX`] nodes, which bounds recursion.
 //! - Validation rules are always enforced, never silently skipped.
 
 pub(crate) mod cel;
@@ -28,7 +28,7 @@ use self::cel::rules;
 pub use self::compile::Error;
 pub(crate) use self::compile::{UNSUPPORTED, check_size, for_each_child, is_set};
 use self::node::Node;
-pub use self::node::{MAX_DEPTH, MAX_NODES};
+pub use self::node::{DEPTH_MAX, NODES_MAX};
 use self::validate::correlate::OldValue;
 use self::validate::lists;
 pub(crate) use self::validate::validate_at as value_errors;
@@ -71,8 +71,8 @@ impl Structural {
     }
 
     /// Like [`Self::compile`], but with a compilation budget shared with other schemas.
-    pub fn compile_with_budget(schema: &Value, effort: &CompileBudget) -> Result<Self, Error> {
-        let root = compile::compile(schema, effort)?;
+    pub fn compile_with_budget(schema: &Value, budget: &CompileBudget) -> Result<Self, Error> {
+        let root = compile::compile(schema, budget)?;
         let compiled = CompiledSchema { has_rules: root.has_rules, root };
         Ok(Self { compiled: Ok(compiled).into(), ..Self::for_serving(Arc::default()) })
     }

@@ -130,17 +130,17 @@ fn definition(name: &str, kind: &str, format: &str, description: &str, priority:
     json!({"name": name, "type": kind, "format": format, "description": description, "priority": priority})
 }
 
-/// A column's path, split into leading member names and the remaining JSONPath. The members can be
+/// A column's path, split into leading member names and the remaining JSONPath. The fields can be
 /// looked up without cloning the object.
 struct CellPath {
-    members: Vec<String>,
+    fields: Vec<String>,
     rest: Option<JsonPath>,
 }
 
 impl CellPath {
     fn compile(text: &str) -> Option<Self> {
         let mut rest = text;
-        let mut members = Vec::new();
+        let mut fields = Vec::new();
         while let Some(after) = rest.strip_prefix('.') {
             let len = after
                 .find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != '-')
@@ -149,24 +149,24 @@ impl CellPath {
             if !plain {
                 break;
             }
-            members.push(after[..len].to_owned());
+            fields.push(after[..len].to_owned());
             rest = &after[len..];
         }
         // Leave the column empty unless the whole path is valid.
         JsonPath::compile(text).ok()?;
         let rest = if rest.is_empty() { None } else { Some(JsonPath::compile(rest).ok()?) };
-        Some(Self { members, rest })
+        Some(Self { fields, rest })
     }
 
     /// Applies `render` to the first matching value. Returns null if there is none.
     fn first(&self, object: &Object, budget: &Budget, render: impl Fn(&Value) -> Value) -> Value {
-        let members: Vec<&str> = self.members.iter().map(String::as_str).collect();
+        let fields: Vec<&str> = self.fields.iter().map(String::as_str).collect();
         let whole;
-        let start = if members.is_empty() {
+        let start = if fields.is_empty() {
             whole = Value::Object(object.clone());
             Some(&whole)
         } else {
-            object.at(&members)
+            object.at(&fields)
         };
         let found = match (start, &self.rest) {
             (Some(value), Some(rest)) => rest.first(value, budget),

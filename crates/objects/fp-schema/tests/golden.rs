@@ -113,8 +113,8 @@ static PLAIN: Strategy = Strategy {
     reset_fields: |_| &[],
     subresources: &[],
     grace_secs: None,
-    create_unimplemented: None,
-    virtual_only: false,
+    unimplemented_feature: None,
+    never_stored: false,
 };
 static FINALIZE: Strategy = Strategy { subresources: &["finalize"], ..PLAIN };
 static TOKEN: Strategy = Strategy { subresources: &["token"], ..PLAIN };

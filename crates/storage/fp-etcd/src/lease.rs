@@ -76,8 +76,8 @@ fn random_id() -> LeaseId {
 pub async fn revoke(store: &dyn Store, request: LeaseRequest) -> Result<HeaderOnly, GrpcStatus> {
     let lease = request.id;
     let outcome = commit(store, lease, LeaseState::Present, Op::Revoke { lease }).await?;
-    let at = outcome.ok_or(status::LEASE_NOT_FOUND)?;
-    Ok(HeaderOnly { header: Some(header(at)) })
+    let revision = outcome.ok_or(status::LEASE_NOT_FOUND)?;
+    Ok(HeaderOnly { header: Some(header(revision)) })
 }
 
 /// Handles `LeaseTimeToLive`. A missing lease yields a TTL of -1 rather than an error.

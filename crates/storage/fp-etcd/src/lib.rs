@@ -255,15 +255,15 @@ impl Endpoint {
         let store = &*self.config.store;
         let mut n_tries = 0;
         loop {
-            let at = store.head().await?;
+            let revision = store.head().await?;
             n_tries += 1;
-            match range::range(&mut TxnView::new(store, at), &request).await {
+            match range::range(&mut TxnView::new(store, revision), &request).await {
                 Ok(mut response) => {
-                    response.header = Some(header(at));
+                    response.header = Some(header(revision));
                     return Ok(response);
                 }
                 Err(fp_store::Error::Compacted { requested, .. })
-                    if requested == at && n_tries < READ_TRIES_MAX => {}
+                    if requested == revision && n_tries < READ_TRIES_MAX => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -40,17 +40,17 @@ pub async fn hash_kv(
     request: &HashKvRequest,
 ) -> Result<HashResponse, GrpcStatus> {
     let head = store.head().await?;
-    let at = if request.revision > 0 { Revision(request.revision) } else { head };
-    if at > head {
+    let revision = if request.revision > 0 { Revision(request.revision) } else { head };
+    if revision > head {
         return Err(status::FUTURE);
     }
-    let hash = hash_at(store, at).await?;
+    let hash = hash_at(store, revision).await?;
     let compacted = store.compacted().await?;
     Ok(HashResponse {
         header: Some(header(head)),
         hash,
         compact_revision: compacted.0,
-        hash_revision: at.0,
+        hash_revision: revision.0,
     })
 }
 

@@ -52,13 +52,14 @@ pub async fn run(store: &dyn Store, request: &TxnRequest) -> Result<TxnOutcome, 
         return direct_commit_outcome(store, request, revisions).await;
     }
     for _ in 0..TRIES_MAX {
-        let at = store.head().await?;
-        match attempt(store, request, at).await {
+        let revision = store.head().await?;
+        match attempt(store, request, revision).await {
             Ok(Some(outcome)) => return Ok(outcome),
             Ok(None) => {}
             // Our read revision was compacted, so retry. If the request itself names a compacted
             // revision, the client gets the error.
-            Err(AttemptError::Store(Error::Compacted { requested, .. })) if requested == at => {}
+            Err(AttemptError::Store(Error::Compacted { requested, .. }))
+                if requested == revision => {}
             Err(AttemptError::Store(error)) => return Err(error.into()),
             Err(AttemptError::Rejected(status)) => return Err(status),
         }

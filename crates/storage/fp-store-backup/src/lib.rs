@@ -45,7 +45,7 @@ pub enum Error {
          a newer binary"
     )]
     UnsupportedVersion(u32),
-    #[error("the backup is truncated at byte {at}")]
+    #[error("the backup is truncated after byte {at}")]
     Truncated { at: u64 },
     #[error("{position}: {reason}")]
     Damaged { position: BlockPosition, reason: String },

@@ -79,7 +79,7 @@ fn describes_errors() {
     check_errors(
         &good[..good.len() - 1],
         expect![[r#"
-            the backup is truncated at byte 243
+            the backup is truncated after byte 243
         "#]],
     );
     check_errors(
@@ -88,9 +88,9 @@ fn describes_errors() {
             block 2 at byte 190: unexpected data after the trailer
         "#]],
     );
-    let at = good.windows(5).position(|w| w == b"three").expect("the value");
+    let offset = good.windows(5).position(|w| w == b"three").expect("the value");
     let mut bad = good.clone();
-    bad[at] = b'T';
+    bad[offset] = b'T';
     // The check continues after the damaged block.
     check_errors(
         &bad,

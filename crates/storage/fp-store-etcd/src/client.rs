@@ -232,8 +232,8 @@ impl Client {
         let first = self.current.lock().next;
         let mut errors = Vec::new();
         for n in 0..self.servers.endpoints.len() {
-            let at = (first + n) % self.servers.endpoints.len();
-            let endpoint = &self.servers.endpoints[at];
+            let index = (first + n) % self.servers.endpoints.len();
+            let endpoint = &self.servers.endpoints[index];
             let dialled = match timeout(DIAL_TIMEOUT, self.dial(endpoint)).await {
                 Ok(dialled) => dialled,
                 Err(_) => Err((format!("no response within {} s", DIAL_TIMEOUT.as_secs()), false)),
@@ -248,7 +248,7 @@ impl Client {
                         base: endpoint.base().into(),
                         _task: Arc::new(task),
                     };
-                    current.next = at;
+                    current.next = index;
                     if current.closed {
                         return Err(closed_error());
                     }

@@ -88,7 +88,7 @@ impl EtcdStore {
     ) -> Result<Arc<Self>, EtcdError> {
         let addresses = servers.to_string();
         let client = Client::new(servers)
-            .map_err(|why| EtcdError::Tls { servers: addresses.clone(), why })?;
+            .map_err(|reason| EtcdError::Tls { servers: addresses.clone(), reason })?;
         let cluster_id = open::check_server(&client, expected).await?;
         let shared = Arc::new(Shared {
             client,
@@ -101,7 +101,7 @@ impl EtcdStore {
             compacted: Mutex::new(Revision::ZERO),
         });
         if let Err(error) = shared.head().await {
-            return Err(EtcdError::Connect { servers: addresses, why: error.to_string() });
+            return Err(EtcdError::Connect { servers: addresses, reason: error.to_string() });
         }
         let compactor =
             compact_interval.map(|interval| tokio::spawn(compact::run(shared.clone(), interval)));

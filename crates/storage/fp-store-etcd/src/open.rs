@@ -26,10 +26,10 @@ const VERSION_MIN: [u32; 3] = [3, 5, 13];
 pub enum EtcdError {
     #[error(transparent)]
     Servers(#[from] ServersError),
-    #[error("cannot set up TLS for {servers}: {why}")]
-    Tls { servers: String, why: String },
-    #[error("{servers} cannot be used: {why}")]
-    Connect { servers: String, why: String },
+    #[error("cannot set up TLS for {servers}: {reason}")]
+    Tls { servers: String, reason: String },
+    #[error("{servers} cannot be used: {reason}")]
+    Connect { servers: String, reason: String },
     #[error(
         "{servers} is a kine server, which does not support multi-key transactions: specify \
          its database instead, as sqlite://<file> or postgres://user@host/database"
@@ -76,8 +76,8 @@ pub(crate) async fn check_server(client: &Client, expected: ServerKind) -> Resul
         }
         (fp_etcd::CLUSTER_ID, ServerKind::FerroplaneStore) | (_, ServerKind::Etcd) => {}
         (_, ServerKind::FerroplaneStore) => {
-            let why = "the server is not a `ferroplane store`".to_owned();
-            return Err(EtcdError::Connect { servers, why });
+            let reason = "the server is not a `ferroplane store`".to_owned();
+            return Err(EtcdError::Connect { servers, reason });
         }
     }
     if !is_new_enough(&found.version) {
@@ -109,7 +109,7 @@ async fn wait_for_server(client: &Client) -> Result<StatusResponse, EtcdError> {
 }
 
 fn connect_error(servers: &Servers, failure: &CallError) -> EtcdError {
-    let why = match failure {
+    let reason = match failure {
         CallError::Rejected { code: code::UNAUTHENTICATED | code::PERMISSION_DENIED, message } => {
             format!("{message}: the user in the client certificate needs read and write access")
         }
@@ -120,7 +120,7 @@ fn connect_error(servers: &Servers, failure: &CallError) -> EtcdError {
         }
         failure => failure.to_string(),
     };
-    EtcdError::Connect { servers: servers.to_string(), why }
+    EtcdError::Connect { servers: servers.to_string(), reason }
 }
 
 /// Returns whether this is kine's error for unsupported requests (`server/types.go`).

@@ -113,13 +113,13 @@ impl Shared {
         request: RangeRequest,
     ) -> Result<(Revision, RangeResponse), Error> {
         self.check_open()?;
-        let at = Revision(request.revision);
+        let revision = Revision(request.revision);
         let response = self.client.read::<RangeResponse>(RANGE, &request).await;
         match response
             .and_then(|response| self.accept_header(response.header).map(|head| (head, response)))
         {
             Ok(response) => Ok(response),
-            Err(error) => Err(self.read_error(at, error).await),
+            Err(error) => Err(self.read_error(revision, error).await),
         }
     }
 

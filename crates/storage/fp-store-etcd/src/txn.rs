@@ -199,11 +199,11 @@ impl Shared {
         &self,
         compares: &[Compare],
     ) -> Result<Vec<Option<fp_store::Row>>, Error> {
-        let at = self.head().await?;
+        let revision = self.head().await?;
         let mut found = Vec::with_capacity(compares.len());
         for compare in compares {
             found.push(match compare.key() {
-                Some(key) => self.get(key, at).await?,
+                Some(key) => self.get(key, revision).await?,
                 None => None,
             });
         }

@@ -180,7 +180,7 @@ impl Watcher for EtcdWatcher {
                 Ok(None) => "the server closed the stream".into(),
                 Err(cause) => cause.to_string(),
             };
-            tracing::info!(why = reason, after = self.progress.0, "etcd watch was interrupted");
+            tracing::info!(reason, after = self.progress.0, "etcd watch was interrupted");
             self.stream = None;
         }
     }

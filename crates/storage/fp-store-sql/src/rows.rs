@@ -142,12 +142,12 @@ pub(crate) fn compacted(conn: &Connection) -> Result<Revision, Error> {
 
 pub(crate) fn get(conn: &Connection, key: &str, at: ReadAt) -> Result<Option<Row>, Error> {
     let _snapshot = conn.unchecked_transaction().map_err(read_error)?;
-    let at = resolve_revision(conn, at)?;
+    let revision = resolve_revision(conn, at)?;
     if !is_key(key) {
         return Ok(None);
     }
     let mut statement = conn.prepare_cached(NEWEST_AT).map_err(read_error)?;
-    let newest = statement.query_row(params![key, at.0], NewestRow::read).optional();
+    let newest = statement.query_row(params![key, revision.0], NewestRow::read).optional();
     Ok(newest.map_err(read_error)?.and_then(|newest| newest.into_row(&key.into())))
 }
 
@@ -245,9 +245,9 @@ pub(crate) fn ids(
     at: ReadAt,
 ) -> Result<(Revision, Vec<(i64, usize)>), Error> {
     let _snapshot = conn.unchecked_transaction().map_err(read_error)?;
-    let at = resolve_revision(conn, at)?;
+    let revision = resolve_revision(conn, at)?;
     let mut newest = conn.prepare_cached(NEWEST_IDS).map_err(read_error)?;
-    let newest = newest.query_map(params![range.from, range.end, at.0], |row| {
+    let newest = newest.query_map(params![range.from, range.end, revision.0], |row| {
         Ok((row.get::<_, i64>(0)?, row.get::<_, i64>(1)? != 0))
     });
     let mut ids = Vec::new();
@@ -258,7 +258,7 @@ pub(crate) fn ids(
         }
     }
     ids.sort_unstable();
-    Ok((at, ids))
+    Ok((revision, ids))
 }
 
 /// Reads as many of `ids` as one snapshot allows. Returns the rows and the number of ids consumed.
@@ -291,9 +291,9 @@ pub(crate) fn by_ids(
 
 pub(crate) fn count(conn: &Connection, range: &Range, at: ReadAt) -> Result<u64, Error> {
     let _snapshot = conn.unchecked_transaction().map_err(read_error)?;
-    let at = resolve_revision(conn, at)?;
+    let revision = resolve_revision(conn, at)?;
     let mut statement = conn.prepare_cached(COUNT).map_err(read_error)?;
-    let params = params![range.from, range.end, at.0, COMPACT_KEY];
+    let params = params![range.from, range.end, revision.0, COMPACT_KEY];
     let n: i64 = statement.query_row(params, |row| row.get(0)).map_err(read_error)?;
     Ok(n.unsigned_abs())
 }
@@ -453,19 +453,19 @@ fn newest_readable(conn: &Connection, announced: Revision) -> Result<Revision, E
 
 /// Resolves `at` to a revision that is readable in the current snapshot.
 fn resolve_revision(conn: &Connection, at: ReadAt) -> Result<Revision, Error> {
-    let at = match at {
+    let revision = match at {
         ReadAt::Revision(at) => at,
         ReadAt::Newest { announced } => return newest_readable(conn, announced),
     };
     let newest = head(conn).map_err(read_error)?;
-    if at > newest {
-        return Err(Error::Future { requested: at, newest });
+    if revision > newest {
+        return Err(Error::Future { requested: revision, newest });
     }
     let oldest = compacted(conn)?;
-    if at < oldest {
-        return Err(Error::Compacted { requested: at, oldest });
+    if revision < oldest {
+        return Err(Error::Compacted { requested: revision, oldest });
     }
-    Ok(at)
+    Ok(revision)
 }
 
 fn read_error(e: rusqlite::Error) -> Error {

@@ -112,7 +112,7 @@ impl SqliteStore {
 
 /// Spawns a thread that wakes the writer whenever a peer announces a commit.
 fn spawn_listener(listener: Arc<Listener>, shared: Arc<Shared>) -> std::io::Result<JoinHandle<()>> {
-    let thread = std::thread::Builder::new().name("fp-store-sql-hear".into());
+    let thread = std::thread::Builder::new().name("fp-store-peers".into());
     thread.spawn(move || {
         while listener.recv() {
             shared.queue.poke();

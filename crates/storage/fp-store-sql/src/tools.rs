@@ -42,8 +42,8 @@ pub enum ToolError {
          store"
     )]
     NotEmpty { store: String, n_keys: u64, first: String },
-    #[error("{store}: {what}: {why}")]
-    Failed { store: String, what: &'static str, why: String },
+    #[error("{store}: {what}: {reason}")]
+    Failed { store: String, what: &'static str, reason: String },
     #[error("the key {0:?} is reserved by the store")]
     ReservedKey(String),
 }

@@ -83,8 +83,8 @@ impl CachedStore {
         }
         let state = self.shared.state.read();
         Ok(state.as_ref().and_then(|state| {
-            let at = if at == Revision::ZERO { state.progress().max(requested) } else { at };
-            state.covers(at).then(|| f(state, at))
+            let revision = if at == Revision::ZERO { state.progress().max(requested) } else { at };
+            state.covers(revision).then(|| f(state, revision))
         }))
     }
 }
@@ -123,13 +123,14 @@ async fn follow(store: Arc<dyn Store>, shared: Arc<Shared>) {
 /// Loads the cache and then applies watch events. Returns `Ok` when the store is too large to cache
 /// or the cache was closed.
 async fn load_and_watch(store: &dyn Store, shared: &Shared) -> Result<(), Error> {
-    let at = store.head().await?;
-    let mut state = State::new(at, shared.bytes_max);
+    let revision = store.head().await?;
+    let mut state = State::new(revision, shared.bytes_max);
     // Nothing exists at revision zero, but the store would treat zero as the newest revision.
-    let mut more = at > Revision::ZERO;
+    let mut more = revision > Revision::ZERO;
     let mut after: Option<Key> = None;
     while more {
-        let query = ListQuery { prefix: "", start_after: after.as_deref(), limit: PAGE_ROWS, at };
+        let query =
+            ListQuery { prefix: "", start_after: after.as_deref(), limit: PAGE_ROWS, at: revision };
         let page = store.list(query).await?;
         (after, more) = (page.rows.last().map(|row| row.key.clone()), page.more);
         page.rows.into_iter().for_each(|row| state.insert(row));
@@ -137,9 +138,9 @@ async fn load_and_watch(store: &dyn Store, shared: &Shared) -> Result<(), Error>
             return Ok(());
         }
     }
-    let mut watcher = store.watch("", at.next()).await?;
+    let mut watcher = store.watch("", revision.next()).await?;
     *shared.state.write() = Some(state);
-    shared.progress.send_replace(at);
+    shared.progress.send_replace(revision);
     loop {
         let batch = watcher.next().await?;
         let progress = {

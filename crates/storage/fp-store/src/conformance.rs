@@ -111,17 +111,18 @@ pub async fn pagination(store: Arc<dyn Store>) {
         put(&store, &format!("/p/{i:02}"), "x").await;
     }
     put(&store, "/q", "outside").await;
-    let at = head(&store).await;
-    let all = list(&store, ListQuery { prefix: "/p/", at, ..ListQuery::default() }).await;
+    let revision = head(&store).await;
+    let all = list(&store, ListQuery { prefix: "/p/", at: revision, ..ListQuery::default() }).await;
     assert_eq!(all.rows.len(), N);
     for limit in [1, 2, 7, N - 1, N, N + 1] {
         let mut rows: Vec<Row> = Vec::new();
         let mut start_after: Option<String> = None;
         loop {
             let start_after_key = start_after.as_deref();
-            let query = ListQuery { prefix: "/p/", start_after: start_after_key, limit, at };
+            let query =
+                ListQuery { prefix: "/p/", start_after: start_after_key, limit, at: revision };
             let page = list(&store, query).await;
-            assert_eq!(page.revision, at);
+            assert_eq!(page.revision, revision);
             assert!(page.rows.len() <= limit);
             rows.extend(page.rows);
             assert_eq!(page.more, rows.len() < N, "limit {limit}, {} rows", rows.len());
@@ -136,7 +137,8 @@ pub async fn pagination(store: Arc<dyn Store>) {
     }
     let past = ListQuery { prefix: "/p/", start_after: Some("/p/22z"), ..ListQuery::default() };
     assert!(list(&store, past).await.rows.is_empty());
-    let before = ListQuery { prefix: "/p/", start_after: Some("/a"), at, ..ListQuery::default() };
+    let before =
+        ListQuery { prefix: "/p/", start_after: Some("/a"), at: revision, ..ListQuery::default() };
     assert_eq!(list(&store, before).await.rows, all.rows);
 }
 
@@ -195,7 +197,7 @@ async fn check_prefixes(store: &Arc<dyn Store>, keys: &[&str], prefixes: &[&str]
 /// Compares reflect the state of their keys. A failed transaction returns all compared rows and
 /// writes nothing.
 pub async fn compares(store: Arc<dyn Store>) {
-    let at = put(&store, "/there", "1").await;
+    let revision = put(&store, "/there", "1").await;
     put(&store, "/gone", "1").await;
     let deleted_at = delete(&store, "/gone").await.expect("the key exists");
     let absent = |key: &str| Compare::Absent(key.into());
@@ -204,8 +206,8 @@ pub async fn compares(store: Arc<dyn Store>) {
         (absent("/never"), true),
         (absent("/gone"), true),
         (absent("/there"), false),
-        (is_at("/there", at), true),
-        (is_at("/there", Revision(at.0 - 1)), false),
+        (is_at("/there", revision), true),
+        (is_at("/there", Revision(revision.0 - 1)), false),
         (is_at("/there", Revision::ZERO), false),
         (is_at("/gone", deleted_at), false),
         (is_at("/never", Revision::ZERO), false),
@@ -213,7 +215,7 @@ pub async fn compares(store: Arc<dyn Store>) {
     for (compare, holds) in cases {
         let before = head(&store).await;
         let existing = get(&store, "/there").await;
-        let second = is_at("/there", at);
+        let second = is_at("/there", revision);
         let ops = vec![set("/other", "x")];
         let txn = Txn { compares: vec![second, compare.clone()], ops };
         match store.commit(txn).await.expect("commit") {
@@ -543,13 +545,15 @@ pub async fn watch_with_concurrent_writers(store: Arc<dyn Store>) {
 /// A read at a future revision fails with `Error::Future`, while a watch waits for the revision.
 pub async fn future_revisions(store: Arc<dyn Store>) {
     let newest = put(&store, "/a", "1").await;
-    let at = newest.next();
-    let future = |e: Error| matches!(e, Error::Future { requested, newest: n } if requested == at && n == newest);
-    assert!(future(store.get("/a", at).await.unwrap_err()));
-    assert!(future(store.list(ListQuery { at, ..ListQuery::default() }).await.unwrap_err()));
-    assert!(future(store.count("", at).await.unwrap_err()));
-    assert!(future(store.compact(at).await.unwrap_err()));
-    let mut watcher = watch(&store, "", Revision(at.0 + 1)).await;
+    let revision = newest.next();
+    let future = |e: Error| matches!(e, Error::Future { requested, newest: n } if requested == revision && n == newest);
+    assert!(future(store.get("/a", revision).await.unwrap_err()));
+    assert!(future(
+        store.list(ListQuery { at: revision, ..ListQuery::default() }).await.unwrap_err()
+    ));
+    assert!(future(store.count("", revision).await.unwrap_err()));
+    assert!(future(store.compact(revision).await.unwrap_err()));
+    let mut watcher = watch(&store, "", Revision(revision.0 + 1)).await;
     put(&store, "/a", "2").await;
     let last = put(&store, "/a", "3").await;
     let found = events_up_to(&mut watcher, last).await;
@@ -562,35 +566,36 @@ pub async fn compaction(store: Arc<dyn Store>) {
     put(&store, "/changed", "1").await;
     put(&store, "/deleted", "1").await;
     put(&store, "/changed", "2").await;
-    let at = delete(&store, "/deleted").await.expect("the key exists");
+    let revision = delete(&store, "/deleted").await.expect("the key exists");
     let changed = put(&store, "/changed", "3").await;
     let late = delete(&store, "/live").await.expect("the key exists");
-    let before = store.list(ListQuery { at, ..ListQuery::default() }).await.expect("list").rows;
+    let before =
+        store.list(ListQuery { at: revision, ..ListQuery::default() }).await.expect("list").rows;
     let newest = list(&store, ListQuery::default()).await.rows;
 
-    assert_eq!(store.compact(at).await.expect("compact"), at);
-    assert_eq!(store.compacted().await.expect("compacted"), at);
+    assert_eq!(store.compact(revision).await.expect("compact"), revision);
+    assert_eq!(store.compacted().await.expect("compacted"), revision);
     assert_eq!(
         store.compact(live).await.expect("compact"),
-        at,
+        revision,
         "compacting to an earlier revision is a no-op"
     );
     assert_eq!(list(&store, ListQuery::default()).await.rows, newest);
-    assert_eq!(list(&store, ListQuery { at, ..ListQuery::default() }).await.rows, before);
+    assert_eq!(list(&store, ListQuery { at: revision, ..ListQuery::default() }).await.rows, before);
     assert_eq!(head(&store).await, late);
 
-    let old = Revision(at.0 - 1);
+    let old = Revision(revision.0 - 1);
     let is_compacted = |e: Error| matches!(e, Error::Compacted { .. });
     assert!(is_compacted(store.get("/live", old).await.unwrap_err()));
     assert!(is_compacted(
         store.list(ListQuery { at: old, ..ListQuery::default() }).await.unwrap_err()
     ));
     assert!(is_compacted(store.count("", old).await.unwrap_err()));
-    for from in [Revision::ZERO, old, at] {
+    for from in [Revision::ZERO, old, revision] {
         let error = store.watch("", from).await.err().expect("the revision is compacted");
         assert!(is_compacted(error), "from {from}");
     }
-    let mut rest = watch(&store, "", at.next()).await;
+    let mut rest = watch(&store, "", revision.next()).await;
     let found: Vec<_> = events_up_to(&mut rest, late).await;
     let kinds: Vec<_> = found.iter().map(|event| (event.kind, event.row.revision)).collect();
     assert_eq!(kinds, [(EventKind::Updated, changed), (EventKind::Deleted, late)]);

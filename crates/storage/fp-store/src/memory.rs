@@ -161,8 +161,8 @@ impl State {
         let revision = self.head.next();
         let before = self.row(key, self.head).cloned();
         if let Lifetime::Secs(n) = lifetime {
-            let at = now + Duration::from_secs(n.get().into());
-            self.expiries.insert((at, key.clone(), revision));
+            let deadline = now + Duration::from_secs(n.get().into());
+            self.expiries.insert((deadline, key.clone(), revision));
         }
         let created = before.as_ref().map_or(revision, |row| row.created);
         let row = Row { key: key.clone(), value: value.clone(), revision, created, lifetime };

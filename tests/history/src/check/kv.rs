@@ -132,16 +132,16 @@ impl CallChecker<'_> {
     fn check_committed(&mut self, txn: &Txn, revisions: &[i64]) -> i64 {
         let Some(first) = revisions.first().copied() else {
             let absent = |log: &Log, at| txn.writes.iter().all(|w| log.row(&w.key, at).is_none());
-            let at = self.find_revision(|log, at| {
+            let revision = self.find_revision(|log, at| {
                 txn.compares.iter().all(|compare| log.may_hold(compare, at)) && absent(log, at)
             });
-            if at.is_none() {
+            if revision.is_none() {
                 self.report(
                     Property::Linearizable,
                     "succeeded as a no-op, which is impossible at any revision",
                 );
             }
-            return at.unwrap_or(self.floor);
+            return revision.unwrap_or(self.floor);
         };
         if first <= self.floor {
             let text =
@@ -186,8 +186,8 @@ impl CallChecker<'_> {
                 .zip(rows)
                 .all(|(compare, row)| compare.key().is_none_or(|key| log.row(key, at) == *row))
         };
-        let at = self.find_revision(|log, at| fails(log, at) && matches(log, at));
-        if at.is_none() {
+        let revision = self.find_revision(|log, at| fails(log, at) && matches(log, at));
+        if revision.is_none() {
             let now: Vec<_> =
                 txn.compares.iter().filter_map(|c| self.log.row(c.key()?, self.floor)).collect();
             let text = format!(
@@ -197,7 +197,7 @@ impl CallChecker<'_> {
             );
             self.report(Property::Linearizable, &text);
         }
-        at.unwrap_or(self.floor)
+        revision.unwrap_or(self.floor)
     }
 
     /// Returns the first revision between floor and ceiling that satisfies `matches`.
@@ -267,9 +267,11 @@ impl CallChecker<'_> {
             Some(at).filter(|at| matches(self.log, *at))
         };
         if matched.is_none() {
-            let at = if at == 0 { self.floor } else { at };
-            let text =
-                format!("counted {n} keys, expected {} at {at}", self.log.rows(prefix, at).len());
+            let revision = if at == 0 { self.floor } else { at };
+            let text = format!(
+                "counted {n} keys, expected {} at {revision}",
+                self.log.rows(prefix, revision).len()
+            );
             self.report(Property::Snapshot, &text);
         }
         if at == 0 { matched.unwrap_or(self.floor) } else { self.floor }

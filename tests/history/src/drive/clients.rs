@@ -36,10 +36,10 @@ pub(super) async fn compactor(traffic: Arc<Traffic>, interval: Duration) {
     while !traffic.clients_should_stop() {
         sleep(interval).await;
         let witnessed = traffic.witnessed.load(Ordering::Relaxed);
-        let at = witnessed - rng.below(40) as i64;
-        if at > 0 {
+        let revision = witnessed - rng.below(40) as i64;
+        if revision > 0 {
             let server = rng.below(traffic.servers.len() as u64) as usize;
-            traffic.servers.call(server, &Request::Compact { at }).await;
+            traffic.servers.call(server, &Request::Compact { at: revision }).await;
             if rng.one_in(4) {
                 traffic.servers.call(server, &Request::Compacted).await;
             }
@@ -71,8 +71,8 @@ impl Client {
             self.n_writes += 1;
             let each = self.traffic.profile.compact_after_writes;
             if each > 0 && self.n_writes.is_multiple_of(each) {
-                let at = self.traffic.witnessed.load(Ordering::Relaxed);
-                self.traffic.servers.call(server, &Request::Compact { at }).await;
+                let revision = self.traffic.witnessed.load(Ordering::Relaxed);
+                self.traffic.servers.call(server, &Request::Compact { at: revision }).await;
             }
         }
     }
@@ -159,16 +159,17 @@ impl Client {
     fn read(&mut self) -> Request {
         let key = self.key();
         // Occasionally read at a past revision.
-        let at = if self.rng.one_in(5) { self.newest_seen - self.rng.below(60) as i64 } else { 0 };
-        let at = at.max(0);
+        let revision =
+            if self.rng.one_in(5) { self.newest_seen - self.rng.below(60) as i64 } else { 0 };
+        let revision = revision.max(0);
         match self.rng.below(100) {
-            0..40 => Request::Get { key, at },
+            0..40 => Request::Get { key, at: revision },
             40..75 => {
                 let start_after = self.rng.one_in(3).then_some(key);
                 let limit = if self.rng.one_in(2) { self.rng.below(6) as usize } else { 0 };
-                Request::List { prefix: PREFIX.to_owned(), start_after, limit, at }
+                Request::List { prefix: PREFIX.to_owned(), start_after, limit, at: revision }
             }
-            75..88 => Request::Count { prefix: PREFIX.to_owned(), at },
+            75..88 => Request::Count { prefix: PREFIX.to_owned(), at: revision },
             _ => Request::Head,
         }
     }

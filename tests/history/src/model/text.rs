@@ -145,8 +145,8 @@ impl Parser {
 
 /// Returns the word that follows `name`, if any.
 fn option<'t>(words: &[&'t str], name: &str) -> Option<&'t str> {
-    let at = words.iter().position(|word| *word == name)?;
-    words.get(at + 1).copied()
+    let index = words.iter().position(|word| *word == name)?;
+    words.get(index + 1).copied()
 }
 
 fn parse_request(text: &str) -> Result<Request> {

@@ -101,7 +101,7 @@ fn replacing_servers_does_not_disrupt_clients() {
         front.set_slot(slot, &next);
         front.flip(slot);
         old_servers.push(std::mem::replace(&mut server, next));
-        old_servers[round - 1].terminate();
+        old_servers[round - 1].send_sigterm();
         let started = Instant::now();
         server.create_workspace(&format!("round-{round}"));
         gaps.push(started.elapsed());
@@ -138,7 +138,7 @@ fn idle_connection_is_closed_after_its_next_response() {
         (response.code, response.header("connection").map(str::to_owned))
     };
     assert_eq!(get_readyz(), (200, None));
-    server.terminate();
+    server.send_sigterm();
     let started = Instant::now();
     while TcpStream::connect(("127.0.0.1", server.port())).is_ok() {
         assert!(started.elapsed() < it::TIMEOUT, "the server is still listening");
@@ -163,15 +163,15 @@ fn a_leader_hands_over_before_its_delay() {
     let mut first =
         Server::start_in(&dir.path().join("a"), &flags).expect("start the first server");
     let second = start_replica(&first, &dir.path().join("b"), &flags);
-    first.terminate();
+    first.send_sigterm();
     second.create_workspace("meanwhile");
-    let ready = first.get("/readyz").expect("a response");
+    let ready = first.get_anonymous("/readyz").expect("a response");
     assert_eq!(ready.code, 500, "{}", ready.text());
-    assert_eq!(first.get("/livez").expect("a response").code, 200);
+    assert_eq!(first.get_anonymous("/livez").expect("a response").code, 200);
     let path = "/clusters/root/apis/tenancy.kcp.io/v1alpha1/workspaces/meanwhile";
     assert_eq!(first.admin("GET", path, &serde_json::Value::Null).code, 200);
     // A second SIGTERM skips the delay.
-    first.terminate();
+    first.send_sigterm();
     assert_eq!(first.wait(), Some(1));
 }
 
@@ -193,7 +193,7 @@ fn rejects_new_requests_but_completes_those_in_flight() {
             .contains("apiserver_current_inflight_requests{request_kind=\"mutating\"} 1\n")
             .then_some(())
     });
-    server.terminate();
+    server.send_sigterm();
     let rejected = server.wait_until("requests are rejected", || {
         let response = server.send("GET", path, Some(&token), &[], b"");
         (response.code == 429).then_some(response)

@@ -101,7 +101,7 @@ fn deletes_and_restarts_need_no_space() {
     assert!(rejected.starts_with("503 ServiceUnavailable"), "{rejected}");
     assert!(rejected.contains("only deletes and small updates are accepted"), "{rejected}");
     server.wait_until("the server is unready", || {
-        (server.get("/readyz").ok()?.code == 500).then_some(())
+        (server.get_anonymous("/readyz").ok()?.code == 500).then_some(())
     });
     for name in &names {
         let path = format!("{CONFIGMAPS}/{name}");
@@ -116,7 +116,7 @@ fn deletes_and_restarts_need_no_space() {
     let server = disk.start();
     std::fs::remove_file(disk.root().join("filler")).expect("free some space");
     server.wait_until("the server is ready", || {
-        (server.get("/readyz").ok()?.code == 200).then_some(())
+        (server.get_anonymous("/readyz").ok()?.code == 200).then_some(())
     });
     assert_eq!(create(&server, "after", MIB).code, 201);
 }

@@ -52,7 +52,7 @@ fn exits_after_a_failed_disk_write() {
 
 /// Returns the names of the failing `/readyz` checks.
 fn failing_checks(server: &Server) -> Vec<String> {
-    let text = server.get("/readyz?verbose").expect("a response").text();
+    let text = server.get_anonymous("/readyz?verbose").expect("a response").text();
     let failed = text.lines().filter_map(|line| line.strip_prefix("[-]"));
     failed.map(|line| line.split(' ').next().unwrap_or_default().to_owned()).collect()
 }
@@ -70,7 +70,7 @@ fn unready_while_the_database_is_down() {
         (!failing_checks(&server).is_empty()).then_some(())
     });
     assert_eq!(failing_checks(&server), ["store"]);
-    assert_eq!(server.get("/livez").expect("a response").code, 200);
+    assert_eq!(server.get_anonymous("/livez").expect("a response").code, 200);
     let details = server.shard_admin("GET", "/readyz/store", &Value::Null);
     assert!(details.text().contains("store is unavailable"), "{}", details.text());
     cluster.up();
@@ -96,7 +96,7 @@ fn rejects_writes_while_the_database_file_is_missing() {
     server.wait_until("the server is unready", || {
         (failing_checks(&server) == ["store"]).then_some(())
     });
-    assert_eq!(server.get("/livez").expect("a response").code, 200);
+    assert_eq!(server.get_anonymous("/livez").expect("a response").code, 200);
     std::fs::rename(&aside, &file).expect("put it back");
     server.wait_until("the server is ready again", || {
         failing_checks(&server).is_empty().then_some(())

@@ -252,7 +252,7 @@ fn a_leader_that_was_paused_past_its_lease_writes_nothing() {
             }
         });
         leader.pause();
-        let n_before = count_in_log(leader, "the writer's epoch is over");
+        let n_before = count_in_log(leader, "this server is no longer the leader");
         let epoch = follower
             .wait_until("the follower takes over", || epoch().filter(|e| Some(*e) != before));
         follower.pause();
@@ -263,7 +263,7 @@ fn a_leader_that_was_paused_past_its_lease_writes_nothing() {
         follower.resume();
         names.iter().for_each(|name| await_ready(follower, name));
         assert_eq!(pair.keys_written_by(app, epoch), [""; 0], "round {round}");
-        n_rejected += count_in_log(leader, "the writer's epoch is over") - n_before;
+        n_rejected += count_in_log(leader, "this server is no longer the leader") - n_before;
     }
     println!("{n_rounds} rounds, {n_rejected} writes rejected, none stale");
 }

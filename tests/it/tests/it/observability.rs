@@ -120,6 +120,6 @@ fn pprof_reads_the_profiles() {
         cpu.join().unwrap()
     });
     assert!(cpu.contains("fp_http::"), "{cpu}");
-    assert_eq!(server.get("/debug/pprof/heap").unwrap().code, 403);
+    assert_eq!(server.get_anonymous("/debug/pprof/heap").unwrap().code, 403);
     assert_eq!(Server::start().shard_admin("GET", "/debug/pprof/heap", &Value::Null).code, 404);
 }

@@ -30,10 +30,10 @@ fn rolls_without_failed_requests_or_a_controller_gap() {
     let (events, code) = fixture.roll(&[&fixture.store_flag()]);
     assert_eq!(code, 0, "{events:?}");
     let (done, address) = (AtomicBool::new(false), fixture.address());
-    let (polled, written) = std::thread::scope(|scope| {
+    let (poll_results, write_results) = std::thread::scope(|scope| {
         let polls = scope.spawn(|| poll(&address, &done));
         let writes = scope.spawn(|| fixture.write_until("w", &done));
-        let running = StopOnDrop(&done);
+        let stop_clients = StopOnDrop(&done);
         for _ in 0..2 {
             let (events, code) = fixture.roll(&[]);
             assert_eq!(code, 0, "{events:?}");
@@ -43,13 +43,13 @@ fn rolls_without_failed_requests_or_a_controller_gap() {
             assert!(gap_millis < GAP_MILLIS_MAX, "{gap_millis} ms");
         }
         std::thread::sleep(Duration::from_millis(200));
-        drop(running);
+        drop(stop_clients);
         (polls.join().expect("join the thread"), writes.join().expect("join the thread"))
     });
-    assert!(polled.0 > 20, "too few polls for a meaningful result: {}", polled.0);
-    assert_eq!(polled.1, [""; 0], "out of {} polls", polled.0);
-    assert!(written.0 > 20, "too few writes for a meaningful result: {}", written.0);
-    assert_eq!(written.1, [""; 0], "out of {} writes", written.0);
+    assert!(poll_results.0 > 20, "too few polls for a meaningful result: {}", poll_results.0);
+    assert_eq!(poll_results.1, [""; 0], "out of {} polls", poll_results.0);
+    assert!(write_results.0 > 20, "too few writes for a meaningful result: {}", write_results.0);
+    assert_eq!(write_results.1, [""; 0], "out of {} writes", write_results.0);
     // All acknowledged writes are present, and the probe workspace has been cleaned up.
     let maps = fixture.shard_admin(
         "GET",
@@ -62,7 +62,7 @@ fn rolls_without_failed_requests_or_a_controller_gap() {
             .filter(|i| i["metadata"]["name"].as_str().is_some_and(|n| n.starts_with('w')))
             .count()
     });
-    assert_eq!(n_stored, written.0);
+    assert_eq!(n_stored, write_results.0);
     assert_eq!(fixture.workspaces(), [""; 0]);
 }
 
@@ -78,9 +78,9 @@ fn slots_get_distinct_ports_but_advertise_the_front_url() {
     let (events, code) = fixture.roll(&["--no-wait"]);
     assert_eq!(code, 0, "{events:?}");
     let status = fixture.status();
-    let port =
+    let address =
         |slot: &str| status["slots"][slot]["address"].as_str().unwrap_or_default().to_owned();
-    assert!(port("a") != port("b") && !port("a").is_empty(), "{status}");
+    assert!(address("a") != address("b") && !address("a").is_empty(), "{status}");
     assert_eq!(fixture.workspaces(), ["kept"]);
     let shard = fixture.shard_admin(
         "GET",
@@ -96,9 +96,9 @@ fn slots_get_distinct_ports_but_advertise_the_front_url() {
     // No stored object may contain a slot's port.
     let stored = fixture.stored_text();
     for slot in ["a", "b"] {
-        let port = port(slot);
-        let port = port.rsplit(':').next().unwrap_or_default();
-        assert!(!stored.contains(&format!(":{port}")), "{slot}: {port} is stored");
+        let address = address(slot);
+        let address = address.rsplit(':').next().unwrap_or_default();
+        assert!(!stored.contains(&format!(":{address}")), "{slot}: {address} is stored");
     }
     // The slots share keys and tokens, so client credentials work with both.
     let read = |slot: &str, file: &str| std::fs::read(fixture.root(slot).join(file)).expect("read");

@@ -81,7 +81,7 @@ fn root_directory_in_use() {
     let error = startup_error(&mut start_command_in(&server.root));
     assert!(error.contains(&format!("in use by process {}", server.pid())), "{error}");
     assert!(error.contains("stop it, or use another --root-directory"), "{error}");
-    let response = server.get("/readyz").expect("a response");
+    let response = server.get_anonymous("/readyz").expect("a response");
     assert_eq!(response.code, 200);
 }
 

@@ -238,7 +238,7 @@ impl Shared {
         collection: usize,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<Option<T>> {
-        let at = now();
+        let started = now();
         let response = timeout(REQUEST_TIMEOUT, request).await;
         let is_write = matches!(verb, "create" | "update" | "delete");
         let (response, error, unsure) = match response {
@@ -251,8 +251,15 @@ impl Shared {
             self.written[collection].fetch_add(1, Ordering::Relaxed);
         }
         let (verb, collection) = (verb.to_owned(), self.collections[collection].to_string());
-        let record =
-            Request { at, us: now() - at, verb, place: collection, error, unsure, retries: 0 };
+        let record = Request {
+            at: started,
+            us: now() - started,
+            verb,
+            place: collection,
+            error,
+            unsure,
+            retries: 0,
+        };
         self.records.send(Record::Request(record)).await?;
         Ok(response)
     }

@@ -26,10 +26,10 @@ pub fn format(lines: &[u8]) -> io::Result<String> {
     let mut out = String::new();
     for line in lines.split_inclusive(|&b| b == b'\n') {
         // Tenants control the objects, so they are skipped rather than parsed.
-        let members: std::collections::BTreeMap<&str, &serde_json::value::RawValue> =
+        let fields: std::collections::BTreeMap<&str, &serde_json::value::RawValue> =
             serde_json::from_slice(line)?;
-        let members = members.into_iter().filter(|(key, _)| !key.ends_with("Object"));
-        let parsed = members.map(|(key, raw)| Ok((key, serde_json::from_str::<Value>(raw.get())?)));
+        let fields = fields.into_iter().filter(|(key, _)| !key.ends_with("Object"));
+        let parsed = fields.map(|(key, raw)| Ok((key, serde_json::from_str::<Value>(raw.get())?)));
         let event = parsed.collect::<io::Result<Value>>()?;
         out.push_str(event["requestReceivedTimestamp"].as_str().unwrap_or_default());
         out.push_str(" AUDIT:");

@@ -30,10 +30,11 @@ pub struct ClusterApis {
     scope: ClusterScope,
     /// Whether to imitate the separate discovery handler of kcp's virtual workspaces. That handler
     /// always lists `v1`, computes a different storage version hash, and has no aggregated form.
-    is_virtual: bool,
+    has_virtual_discovery: bool,
 }
 
-/// Returns the discovery paths for the index at `/`. As in Go, only built-in groups are included.
+/// Returns the discovery paths for the index at `/`. As in Go kcp, only built-in groups are
+/// included.
 pub fn paths(context: &RequestContext) -> Vec<String> {
     let Some(scope) = &context.cluster else { return Vec::new() };
     let apis = ClusterApis::new(context, scope);
@@ -53,7 +54,8 @@ pub fn paths(context: &RequestContext) -> Vec<String> {
 struct Group<'a> {
     name: &'a str,
     versions: Vec<&'a str>,
-    /// Go's server only reports its address for built-in groups.
+    /// Whether the group has a built-in resource. Go kcp only lists the server's address for such
+    /// groups.
     builtin: bool,
 }
 
@@ -63,7 +65,7 @@ impl ClusterApis {
         Self {
             infos: resolver.list(scope),
             scope: scope.clone(),
-            is_virtual: resolver.has_virtual_discovery(),
+            has_virtual_discovery: resolver.has_virtual_discovery(),
         }
     }
 
@@ -74,7 +76,7 @@ impl ClusterApis {
             DocumentId::Groups { core: true, .. } => {
                 let core = self.groups().into_iter().find(|g| g.name.is_empty());
                 let versions = core.map_or_else(
-                    || Vec::from_iter(self.is_virtual.then_some("v1")),
+                    || Vec::from_iter(self.has_virtual_discovery.then_some("v1")),
                     |g| g.versions,
                 );
                 Ok(json::to_vec(&ApiVersions {
@@ -129,10 +131,10 @@ impl ClusterApis {
 
     fn resources(&self, group: &str, version: &str) -> Result<Vec<u8>, Status> {
         let mut resources = Vec::new();
-        let mut known = false;
+        let mut is_served = false;
         for info in self.infos.iter().filter(|i| &*i.gr.group == group) {
             let Some(version_info) = info.version(version).filter(|v| v.served) else { continue };
-            known = true;
+            is_served = true;
             resources.push(ApiResource {
                 name: info.gr.resource.to_string(),
                 singular_name: &info.singular,
@@ -153,14 +155,15 @@ impl ClusterApis {
                     group: sub.gv.map(|(group, _)| group),
                     version: sub.gv.map(|(_, version)| version),
                     kind: sub.kind,
-                    verbs: (!self.is_virtual || self.scope.one().is_some()).then_some(sub.verbs),
+                    verbs: (!self.has_virtual_discovery || self.scope.one().is_some())
+                        .then_some(sub.verbs),
                     short_names: &[],
                     categories: &[],
                     storage_version_hash: None,
                 });
             }
         }
-        if !known {
+        if !is_served {
             return Err(Status::no_such_resource());
         }
         Ok(resource_list(group, version, resources))
@@ -273,13 +276,15 @@ fn subresources<'a>(info: &'a ResourceInfo, version: &'a VersionInfo) -> Vec<Sub
     out
 }
 
-/// Clients use this hash to detect a change of the storage version. kcp's fork puts
-/// the CRD's cluster first and writes a CRD's version twice.
+/// Clients use this hash to detect a change of the storage version. For a CRD, kcp hashes
+/// `<cluster>/<group>/<version>/<version>/<kind>`.
 fn storage_version_hash(info: &ResourceInfo, apis: &ClusterApis) -> Option<String> {
     let (group, kind) = (&info.gr.group, &info.kind);
     let version = &info.storage_version().name;
     let cluster = match (&info.origin, &apis.scope) {
-        _ if apis.is_virtual => return Some(hash(&format!("/{group}/{version}/{kind}"))),
+        _ if apis.has_virtual_discovery => {
+            return Some(hash(&format!("/{group}/{version}/{kind}")));
+        }
         (Origin::Builtin, _) => return fp_builtin::storage_version_hash(info),
         (Origin::System { .. }, _) => "system:system-crds",
         (Origin::Bound { .. }, _) => "system:bound-crds",
@@ -402,8 +407,11 @@ mod tests {
     #[test]
     fn builtin_resources_match_kcp() {
         let scope = ClusterScope::One(ClusterName::root());
-        let apis =
-            ClusterApis { infos: fp_builtin::resources().to_vec(), scope, is_virtual: false };
+        let apis = ClusterApis {
+            infos: fp_builtin::resources().to_vec(),
+            scope,
+            has_virtual_discovery: false,
+        };
         let mut out = String::new();
         for group in apis.groups() {
             assert!(group.builtin);

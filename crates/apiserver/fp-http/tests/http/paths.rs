@@ -40,9 +40,9 @@ async fn aggregated_discovery_errors_are_plain_text() {
         let head = format!("GET /clusters/root:acme{path}\nas: carol\naccept: {aggregated}");
         let got = env.send(&head).await;
         assert_eq!(got.headers["content-type"], "text/plain; charset=utf-8");
-        let why =
+        let reason =
             format!("403 forbidden: User \"carol\" cannot get path \"{path}\": access denied");
-        assert_eq!(got.summary(), why);
+        assert_eq!(got.summary(), reason);
         let plain = env.send(&format!("GET /clusters/root:acme{path}\nas: carol")).await;
         assert_eq!(plain.headers["content-type"], "application/json");
     }

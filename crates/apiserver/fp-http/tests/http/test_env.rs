@@ -226,7 +226,7 @@ pub fn build_server(
         started: "2026-01-02T03:04:05Z".into(),
         external_address: "127.0.0.1:6443".into(),
         goaway_chance,
-        stays_ready: false,
+        ready_during_shutdown: false,
     })
 }
 

@@ -83,7 +83,8 @@ impl Review<'_> {
         original: Object,
         value: Value,
     ) -> Result<Object, String> {
-        let invalid = |why: String| format!("returned invalid object at index {index}: {why}");
+        let invalid =
+            |reason: String| format!("returned invalid object at index {index}: {reason}");
         let Value::Object(mut object) = value else {
             return Err(invalid("not an object".to_owned()));
         };
@@ -103,12 +104,12 @@ impl Review<'_> {
             ("UID", original.uid(), object.uid()),
         ] {
             if before != actual {
-                let why = format!("must have the same {field_name}: {before} != {actual}");
-                return Err(format!("returned invalid object: {why}"));
+                let reason = format!("must have the same {field_name}: {before} != {actual}");
+                return Err(format!("returned invalid object: {reason}"));
             }
         }
         let metadata = restore_metadata(&original, &object)
-            .map_err(|why| format!("returned invalid metadata: {why}"))?;
+            .map_err(|reason| format!("returned invalid metadata: {reason}"))?;
         object.insert("metadata".into(), metadata.into());
         Ok(object)
     }

@@ -104,8 +104,8 @@ impl Pool {
             }
         };
         if !self.shared.jobs.lock().add(scope, Box::new(job)) {
-            let why = "the server is busy with other definitions and documents";
-            return Err(Status::too_many_requests(why, RETRY_SECS));
+            let reason = "the server is busy with other definitions and documents";
+            return Err(Status::too_many_requests(reason, RETRY_SECS));
         }
         self.shared.changed.notify_one();
         // The job panicked, and the panic hook has logged the details.
@@ -128,8 +128,8 @@ impl Pool {
         }
         let compiled = info.clone();
         let outcome = self.run(scope, move || compiled.ensure_compiled()).await?;
-        if let Err(why) = outcome {
-            tracing::warn!(resource = %info.gr, %why, "cannot compile a schema; all objects will fail validation");
+        if let Err(reason) = outcome {
+            tracing::warn!(resource = %info.gr, %reason, "cannot compile a schema; all objects will fail validation");
         }
         Ok(())
     }

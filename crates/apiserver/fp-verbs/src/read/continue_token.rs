@@ -55,8 +55,10 @@ impl ContinueToken {
         namespaced: bool,
         namespace: Option<&str>,
     ) -> Result<Self, Status> {
-        let bad = |why: &str| {
-            Status::bad_request(format!("invalid continue token: continue key is not valid{why}"))
+        let bad = |reason: &str| {
+            Status::bad_request(format!(
+                "invalid continue token: continue key is not valid{reason}"
+            ))
         };
         if text.len() > TOKEN_BYTES_MAX {
             return Err(bad(": too long"));

@@ -14,7 +14,7 @@ use super::select::Selection;
 use crate::request::Query;
 use crate::request::options::ListOptions;
 use crate::resolved_request::ResolvedRequest;
-use crate::status::{about, from_registry};
+use crate::status::{from_registry, subject};
 use crate::view::{ObjectBody, ObjectView};
 
 const CONTINUE_EXPIRED: &str = "The provided continue parameter is too old \
@@ -47,14 +47,14 @@ pub struct List {
 impl List {
     /// `revision` is the one at which the objects were read.
     pub(crate) fn new(
-        target: ResolvedRequest<'_>,
+        resolved: ResolvedRequest<'_>,
         revision: Revision,
         meta: ListMeta,
         source: ItemSource,
     ) -> Self {
-        let backend = target.surface.backend.clone();
+        let backend = resolved.surface.backend.clone();
         let items = Items { source, n_read: 0, backend, revision };
-        Self { info: target.info.clone(), version: target.version.name.clone(), meta, items }
+        Self { info: resolved.info.clone(), version: resolved.version.name.clone(), meta, items }
     }
 }
 
@@ -103,9 +103,11 @@ impl Items {
             return Ok(entry);
         }
         let freshness = Freshness::Exact(self.revision);
-        let about = about(&projection.info, &weak.key.name);
+        let subject = subject(&projection.info, &weak.key.name);
         let found = self.backend.get(&projection.info, &weak.key, freshness).await;
-        found.map_err(|error| from_registry(&error, about))?.ok_or_else(|| Status::not_found(about))
+        found
+            .map_err(|error| from_registry(&error, subject))?
+            .ok_or_else(|| Status::not_found(subject))
     }
 
     /// Returns the next batch of about `target_bytes` of JSON and its actual size, or `None` at the
@@ -171,17 +173,18 @@ impl Items {
 }
 
 pub(crate) async fn list(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     query: &Query,
     warnings: &mut Vec<String>,
 ) -> Result<List, Status> {
     let options = ListOptions::parse(query, false)?;
-    let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;
-    let projection = Projection::new(target, selection);
-    let (page, meta) = read_page(target, &options, &projection.selection).await?;
-    warnings.extend(unreadable_warning(target.info, &page.unreadable));
+    let selection =
+        Selection::parse(resolved.info, resolved.version, options.labels, options.fields)?;
+    let projection = Projection::new(resolved, selection);
+    let (page, meta) = read_page(resolved, &options, &projection.selection).await?;
+    warnings.extend(unreadable_warning(resolved.info, &page.unreadable));
     let source = ItemSource::Stored(Arc::new(projection), Arc::new(page.entries));
-    Ok(List::new(target, page.revision, meta, source))
+    Ok(List::new(resolved, page.revision, meta, source))
 }
 
 /// Builds a warning about unreadable objects. Kubernetes fails the whole list instead, which lets
@@ -204,11 +207,11 @@ fn unreadable_warning(info: &ResourceInfo, unreadable: &[ObjectKey]) -> Option<S
 /// Reads one page of the objects selected by a list or deletecollection, along with the list
 /// metadata.
 pub(crate) async fn read_page(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     options: &ListOptions<'_>,
     selection: &Selection,
 ) -> Result<(Page, ListMeta), Status> {
-    let collection = selection.narrow(target).collection();
+    let collection = selection.narrow(resolved).collection();
     let token = match options.continue_token {
         "" => None,
         _ if options.revision.is_some_and(|r| r != Revision::ZERO) => {
@@ -218,8 +221,8 @@ pub(crate) async fn read_page(
         }
         text => Some(ContinueToken::decode(
             text,
-            target.scope,
-            target.info.namespaced(),
+            resolved.scope,
+            resolved.info.namespaced(),
             collection.namespace,
         )?),
     };
@@ -227,9 +230,9 @@ pub(crate) async fn read_page(
         None => options.freshness(),
         Some(token) => token.revision.map_or(Freshness::Newest, Freshness::Exact),
     };
-    let _guard = match target
+    let _guard = match resolved
         .reservation
-        .filter(|_| target.surface.backend.reads_history(&collection, freshness))
+        .filter(|_| resolved.surface.backend.reads_history(&collection, freshness))
     {
         Some(reservation) => Some(reservation.acquire_history_permit().await?),
         None => None,
@@ -242,7 +245,7 @@ pub(crate) async fn read_page(
         limit: if freshness == Freshness::Any { 0 } else { options.limit },
         filter: if selection.is_empty() { None } else { Some(&filter) },
     };
-    let page = target.surface.backend.list(collection, query).await.map_err(|error| {
+    let page = resolved.surface.backend.list(collection, query).await.map_err(|error| {
         match (error, &token) {
             (Error::Compacted { .. }, Some(token)) => {
                 let mut status = Status::expired(CONTINUE_EXPIRED);
@@ -250,7 +253,7 @@ pub(crate) async fn read_page(
                     Some(ContinueToken { revision: None, after: token.after.clone() }.encode());
                 status
             }
-            (error, _) => from_registry(&error, target.about()),
+            (error, _) => from_registry(&error, resolved.subject()),
         }
     })?;
     let meta = build_meta(&page, selection);

@@ -25,13 +25,13 @@ pub struct Projection {
 }
 
 impl Projection {
-    pub fn new(target: ResolvedRequest<'_>, selection: Selection) -> Self {
+    pub fn new(resolved: ResolvedRequest<'_>, selection: Selection) -> Self {
         Self {
-            info: target.info.clone(),
-            webhook_client: target.surface.webhook_client.clone(),
-            conversion_cache: target.surface.conversion_cache.clone(),
-            version: target.version.name.clone(),
-            mixed: target.mixed,
+            info: resolved.info.clone(),
+            webhook_client: resolved.surface.webhook_client.clone(),
+            conversion_cache: resolved.surface.conversion_cache.clone(),
+            version: resolved.version.name.clone(),
+            mixed: resolved.mixed,
             selection,
         }
     }

@@ -56,16 +56,16 @@ impl Selection {
     }
 
     /// Restricts the request to one namespace if the field selector requires that namespace.
-    pub fn narrow<'a>(&'a self, target: ResolvedRequest<'a>) -> ResolvedRequest<'a> {
+    pub fn narrow<'a>(&'a self, resolved: ResolvedRequest<'a>) -> ResolvedRequest<'a> {
         match self.fields.requires_exact("metadata.namespace") {
             Some(namespace)
-                if target.namespace.is_empty()
-                    && target.info.namespaced()
+                if resolved.namespace.is_empty()
+                    && resolved.info.namespaced()
                     && !namespace.is_empty() =>
             {
-                ResolvedRequest { namespace, ..target }
+                ResolvedRequest { namespace, ..resolved }
             }
-            _ => target,
+            _ => resolved,
         }
     }
 

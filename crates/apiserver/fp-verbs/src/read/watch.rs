@@ -33,28 +33,31 @@ const SELECTOR_FACTOR: usize = 80;
 /// The maximum timeout. A much larger value could overflow `Instant`.
 const TIMEOUT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 /// The interval between bookmarks, if the client has enabled them.
-const BOOKMARK_EVERY: Duration = Duration::from_secs(60);
+const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 /// A watch without `timeoutSeconds` lasts between one and two times this long
 /// (`--min-request-timeout`).
 const DEFAULT_TIMEOUT_MIN: Duration = Duration::from_secs(1800);
 
-pub async fn watch(target: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
+pub async fn watch(resolved: ResolvedRequest<'_>, query: &Query) -> Result<Response, Status> {
     let options = ListOptions::parse(query, true)?;
     let selector_bytes = SELECTOR_FACTOR * (options.labels.len() + options.fields.len());
     // The request context and its audit record live as long as the watch. A tenant chooses the size of
     // an impersonated user.
-    let impersonated = Some(target.user).filter(|user| user.impersonator.is_some());
+    let impersonated = Some(resolved.user).filter(|user| user.impersonator.is_some());
     let user_bytes =
         impersonated.map_or(0, |user| user.name.len() + user.uid.len() + user.attribute_bytes());
-    let context_bytes = 2 * (user_bytes + target.namespace.len());
-    let watch_reservation = match target.reservation {
+    let context_bytes = 2 * (user_bytes + resolved.namespace.len());
+    let watch_reservation = match resolved.reservation {
         Some(reservation) => Some(reservation.for_watch(selector_bytes + context_bytes).await?),
         None => None,
     };
-    let selection = Selection::parse(target.info, target.version, options.labels, options.fields)?;
-    let cluster_closed = target.surface.directory.watch_stop_signal(target.scope, &target.info.gr);
-    let definition_changed = target.surface.resolver.watch_stop_signal(target.scope, target.info);
-    let started = start_watch(selection.narrow(target), &options).await;
+    let selection =
+        Selection::parse(resolved.info, resolved.version, options.labels, options.fields)?;
+    let cluster_closed =
+        resolved.surface.directory.watch_stop_signal(resolved.scope, &resolved.info.gr);
+    let definition_changed =
+        resolved.surface.resolver.watch_stop_signal(resolved.scope, resolved.info);
+    let started = start_watch(selection.narrow(resolved), &options).await;
     let source = match started {
         Ok(watch) => WatchSource::Running(watch),
         // Once a request is valid and authorized, failures are sent as ERROR events. Clients expect
@@ -65,7 +68,7 @@ pub async fn watch(target: ResolvedRequest<'_>, query: &Query) -> Result<Respons
     let timeout = options
         .timeout_secs
         .map_or_else(jittered_timeout, |secs| Duration::from_secs(secs).min(TIMEOUT_MAX));
-    let projection = Projection::new(target, selection);
+    let projection = Projection::new(resolved, selection);
     let events = EventStream {
         source,
         last_revision: options.revision.unwrap_or_default(),
@@ -73,16 +76,16 @@ pub async fn watch(target: ResolvedRequest<'_>, query: &Query) -> Result<Respons
         bookmarks: options.bookmarks,
         is_sending_initial: options.initial_events == Some(true),
         has_unsent_events: false,
-        reservation: target.reservation.map(MemoryReservation::for_events),
+        reservation: resolved.reservation.map(MemoryReservation::for_events),
         _watch_reservation: watch_reservation,
-        next_bookmark: now + BOOKMARK_EVERY,
+        next_bookmark: now + BOOKMARK_INTERVAL,
         deadline: now + timeout,
         cluster_closed,
         definition_changed,
     };
     Ok(Response::Watch(WatchResponse {
-        info: target.info.clone(),
-        version: target.version.name.clone(),
+        info: resolved.info.clone(),
+        version: resolved.version.name.clone(),
         events: Box::new(events),
     }))
 }
@@ -93,14 +96,14 @@ fn jittered_timeout() -> Duration {
 }
 
 async fn start_watch(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     options: &ListOptions<'_>,
 ) -> Result<Box<dyn Watch>, Status> {
-    let backend = &target.surface.backend;
+    let backend = &resolved.surface.backend;
     let to_status = |e: Error| match e {
         Error::Compacted { requested, oldest } => watch_expired(requested.0, oldest.0),
         Error::TooNew { requested, newest } => too_new(requested.0, newest.0),
-        other => from_registry(&other, target.about()),
+        other => from_registry(&other, resolved.subject()),
     };
     let from = match (options.initial_events, options.revision) {
         (Some(true), None) => WatchFrom::Start { fresh: true },
@@ -117,7 +120,7 @@ async fn start_watch(
         }
         (_, Some(at)) => WatchFrom::After(at),
     };
-    backend.watch(target.collection(), from).await.map_err(to_status)
+    backend.watch(resolved.collection(), from).await.map_err(to_status)
 }
 
 enum WatchSource {
@@ -216,7 +219,7 @@ impl WatchEvents for EventStream {
 
     /// Returns a bookmark if they are enabled and the initial objects are complete.
     fn bookmark(&mut self) -> Option<WatchEvent> {
-        self.next_bookmark = Instant::now() + BOOKMARK_EVERY;
+        self.next_bookmark = Instant::now() + BOOKMARK_INTERVAL;
         let WatchSource::Running(watch) = &mut self.source else { return None };
         if !self.bookmarks || self.is_sending_initial || self.has_unsent_events {
             return None;
@@ -243,7 +246,7 @@ impl EventStream {
         match error {
             Error::Compacted { oldest, .. } => watch_expired(self.last_revision.0, oldest.0),
             Error::TooNew { requested, newest } => too_new(requested.0, newest.0),
-            other => from_registry(other, crate::status::about(&self.projection.info, "")),
+            other => from_registry(other, crate::status::subject(&self.projection.info, "")),
         }
     }
 

@@ -66,9 +66,9 @@ pub fn decode(
     let body_kind = object.kind().to_owned();
     let report = fields != FieldValidation::Ignore;
     let version = &expected.version.name;
-    let decode_error = |why: &dyn std::fmt::Display| {
+    let decode_error = |reason: &dyn std::fmt::Display| {
         Status::bad_request(format!(
-            "{body_kind} in version {version:?} cannot be handled as a {kind}: {why}"
+            "{body_kind} in version {version:?} cannot be handled as a {kind}: {reason}"
         ))
     };
     strict_errors.extend(normalize(expected, &mut object, report).map_err(|e| decode_error(&e))?);
@@ -82,10 +82,10 @@ pub fn decode(
 }
 
 fn read(info: &ResourceInfo, media: Option<Media>, body: &Bytes) -> Result<ParsedBody, Status> {
-    let unrecognized = |why: &dyn std::fmt::Display| {
+    let unrecognized = |reason: &dyn std::fmt::Display| {
         let kind = &info.kind;
         Status::bad_request(format!(
-            "the object provided is unrecognized (must be of type {kind}): {why} ({})",
+            "the object provided is unrecognized (must be of type {kind}): {reason} ({})",
             summary(body)
         ))
     };
@@ -129,11 +129,11 @@ fn check_kind(expected: ExpectedType<'_>, object: &mut Object, body: &Bytes) -> 
     let builtin = expected.info.strategy.is_some();
     for field in ["kind", "apiVersion"] {
         if object.get(field).is_some_and(|v| !v.is_string() && !v.is_null()) {
-            let why =
+            let reason =
                 format!("couldn't get version/kind; json parse error: {field} is not a string");
             let summary = summary(body);
             return Err(Status::bad_request(format!(
-                "the object provided is unrecognized (must be of type {kind}): {why} ({summary})"
+                "the object provided is unrecognized (must be of type {kind}): {reason} ({summary})"
             )));
         }
     }
@@ -221,10 +221,10 @@ pub fn summary(body: &[u8]) -> String {
 
 /// Parses a JSON or YAML body whose kind is not a resource, such as a Scale.
 pub fn read_plain(media: Option<Media>, body: &Bytes, kind: &str) -> Result<Object, Status> {
-    let unrecognized = |why: &dyn std::fmt::Display| {
+    let unrecognized = |reason: &dyn std::fmt::Display| {
         let summary = summary(body);
         Status::bad_request(format!(
-            "the object provided is unrecognized (must be of type {kind}): {why} ({summary})"
+            "the object provided is unrecognized (must be of type {kind}): {reason} ({summary})"
         ))
     };
     match media {

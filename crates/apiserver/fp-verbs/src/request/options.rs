@@ -23,8 +23,8 @@ fn parse_int(query: &Query, name: &str) -> Result<Option<i64>, Status> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let well_formed = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
     text.parse().map(Some).map_err(|_| {
-        let why = if well_formed { "value out of range" } else { "invalid syntax" };
-        Status::bad_request(format!("strconv.ParseInt: parsing {text:?}: {why}"))
+        let reason = if well_formed { "value out of range" } else { "invalid syntax" };
+        Status::bad_request(format!("strconv.ParseInt: parsing {text:?}: {reason}"))
     })
 }
 
@@ -204,8 +204,8 @@ impl DeleteOptions {
         ];
         let given = others.iter().filter(|(is_given, _)| self.ignore_read_errors && *is_given);
         let error = |(_, field): &(bool, &str)| {
-            let why = format!("cannot be set together with .{field}");
-            FieldError::invalid(IGNORE_READ_ERRORS, true, why)
+            let reason = format!("cannot be set together with .{field}");
+            FieldError::invalid(IGNORE_READ_ERRORS, true, reason)
         };
         check_errors("DeleteOptions", &given.map(error).collect::<Vec<_>>())?;
         Ok(self)
@@ -248,12 +248,12 @@ pub fn parse_revision(text: &str) -> Result<Option<Revision>, Status> {
     match text.parse::<i64>() {
         Ok(n) if digits => Ok(Some(Revision(n))),
         _ => {
-            let why = if digits { "value out of range" } else { "invalid syntax" };
+            let reason = if digits { "value out of range" } else { "invalid syntax" };
             let error = FieldError {
                 kind: ErrorType::Invalid,
                 field: "resourceVersion".into(),
                 bad_value: BadValue::Value(text.into()),
-                detail: format!("strconv.ParseUint: parsing {text:?}: {why}"),
+                detail: format!("strconv.ParseUint: parsing {text:?}: {reason}"),
             };
             Err(Status::bad_request(format!("invalid resource version: {error}")))
         }

@@ -40,25 +40,25 @@ fn replicas_path(scale: &Scale) -> Vec<Element> {
 }
 
 /// Returns the path of the replica count for each apiVersion.
-fn replicas_paths(target: &ResolvedRequest<'_>) -> BTreeMap<String, Option<Vec<Element>>> {
-    let versions = target.info.versions.iter();
+fn replicas_paths(resolved: &ResolvedRequest<'_>) -> BTreeMap<String, Option<Vec<Element>>> {
+    let versions = resolved.info.versions.iter();
     versions
-        .map(|v| (target.info.api_version(&v.name), v.scale.as_ref().map(replicas_path)))
+        .map(|v| (resolved.info.api_version(&v.name), v.scale.as_ref().map(replicas_path)))
         .collect()
 }
 
 /// Copies the managers of the object's replica count to its Scale.
-pub fn copy_to_scale(target: &ResolvedRequest<'_>, object: &Object, scale: &mut Object) {
+pub fn copy_to_scale(resolved: &ResolvedRequest<'_>, object: &Object, scale: &mut Object) {
     let (replicas, api_version) =
-        (replicas_paths(target), target.info.api_version(&target.version.name));
+        (replicas_paths(resolved), resolved.info.api_version(&resolved.version.name));
     let paths = ReplicasPaths { api_version: &api_version, replicas: &replicas };
     paths.to_scale(&decode_managers(object)).encode_into(scale);
 }
 
 /// Copies the managers from an updated Scale back to the current object.
-pub fn copy_to_parent(target: &ResolvedRequest<'_>, scale: &Object, object: &mut Object) {
+pub fn copy_to_parent(resolved: &ResolvedRequest<'_>, scale: &Object, object: &mut Object) {
     let (replicas, api_version) =
-        (replicas_paths(target), target.info.api_version(&target.version.name));
+        (replicas_paths(resolved), resolved.info.api_version(&resolved.version.name));
     let paths = ReplicasPaths { api_version: &api_version, replicas: &replicas };
     paths.to_parent(&decode_managers(object), decode_managers(scale)).encode_into(object);
 }

@@ -32,8 +32,9 @@ impl ApplyConfig {
         let (object, duplicate_fields) = match json::decode(body) {
             Ok(decoded) => (decoded.object, decoded.strict_errors),
             Err(_) => {
-                let decoded = yaml::decode(body)
-                    .map_err(|why| Status::bad_request(format!("error decoding YAML: {why}")))?;
+                let decoded = yaml::decode(body).map_err(|reason| {
+                    Status::bad_request(format!("error decoding YAML: {reason}"))
+                })?;
                 (decoded.object, decoded.strict_errors)
             }
         };
@@ -60,28 +61,28 @@ impl ApplyConfig {
                 Ok(())
             }
             FieldValidation::Strict => {
-                let why = self.duplicate_fields.join(", ");
-                Err(Status::bad_request(format!("error strict decoding YAML: {why}")))
+                let reason = self.duplicate_fields.join(", ");
+                Err(Status::bad_request(format!("error strict decoding YAML: {reason}")))
             }
         }
     }
 }
 
 pub async fn apply(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Apply)?;
     let config = ApplyConfig::parse(request, options)?;
     let mut write =
-        WriteContext::new(target, options.dry_run, warnings).with_author(Author::Applied);
-    let outcome = update::run(&mut write, &mut Apply { target, config }).await?;
+        WriteContext::new(resolved, options.dry_run, warnings).with_author(Author::Applied);
+    let outcome = update::run(&mut write, &mut Apply { resolved, config }).await?;
     update::build_response(&write, outcome).await
 }
 
 struct Apply<'a> {
-    target: ResolvedRequest<'a>,
+    resolved: ResolvedRequest<'a>,
     config: ApplyConfig,
 }
 
@@ -92,7 +93,7 @@ impl Updater for Apply<'_> {
         current: Option<&Object>,
         warnings: &mut Vec<String>,
     ) -> Result<Object, Status> {
-        let Self { target, config } = self;
+        let Self { resolved: target, config } = self;
         let mut object =
             fields::apply(*target, current, &config.object, &config.manager, config.force).await?;
         config.report_duplicates(warnings)?;
@@ -103,17 +104,17 @@ impl Updater for Apply<'_> {
             // conversion, which results in a 500.
             let expected = ExpectedType { info: target.info, version: target.version };
             body::normalize(expected, &mut object, false)
-                .map_err(|why| Status::new(500, Reason::Unknown, why))?;
+                .map_err(|reason| Status::new(500, Reason::Unknown, reason))?;
         }
         if current.is_some() {
             return Ok(object);
         }
         if !object.uid().is_empty() {
-            let why = format!(
+            let reason = format!(
                 "uid mismatch: the provided object specified uid {}, and no existing object was found",
                 object.uid()
             );
-            return Err(Status::conflict(target.about(), why));
+            return Err(Status::conflict(target.subject(), reason));
         }
         update::check_name(&object, target.name)?;
         Ok(object)

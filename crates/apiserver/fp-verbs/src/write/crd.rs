@@ -28,8 +28,8 @@ pub fn check_body(body: &[u8]) -> Result<(), Status> {
     if body.iter().filter(|b| **b == b'{').count() <= OBJECTS_MAX {
         return Ok(());
     }
-    let why = format!("must not contain more than {OBJECTS_MAX} '{{' characters");
-    Err(too_large("", FieldError::invalid("spec.versions", "", why)))
+    let reason = format!("must not contain more than {OBJECTS_MAX} '{{' characters");
+    Err(too_large("", FieldError::invalid("spec.versions", "", reason)))
 }
 
 /// Rejects schemas that are too large or too deep, before any code traverses them.
@@ -52,14 +52,14 @@ pub struct CrdValidation {
 /// Validates a CRD on the thread pool, because that can be slow. `object` is moved to the pool and
 /// put back afterwards.
 pub async fn validate_on_pool(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     object: &mut Object,
     old: Option<&Object>,
 ) -> Result<CrdValidation, Status> {
-    let Some(strategy) = target.info.strategy.filter(|_| is_crd(target.info)) else {
+    let Some(strategy) = resolved.info.strategy.filter(|_| is_crd(resolved.info)) else {
         return Ok(CrdValidation::default());
     };
-    let (new, old, sub) = (std::mem::take(object), old.cloned(), target.sub);
+    let (new, old, sub) = (std::mem::take(object), old.cloned(), resolved.sub);
     let work = move || {
         let errors = match &old {
             Some(old) => (strategy.validate_update)(&new, old, sub),
@@ -69,7 +69,7 @@ pub async fn validate_on_pool(
             if errors.is_empty() { crd::warnings(&new, old.as_ref()) } else { Vec::new() };
         (new, CrdValidation { errors: Some(errors), warnings })
     };
-    let (new, validation) = target.surface.pool.run(target.scope, work).await?;
+    let (new, validation) = resolved.surface.pool.run(resolved.scope, work).await?;
     *object = new;
     Ok(validation)
 }

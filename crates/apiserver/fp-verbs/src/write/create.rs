@@ -24,14 +24,14 @@ const GENERATE_TRIES_MAX: usize = 8;
 const UNDO_TRIES_MAX: usize = 8;
 
 pub async fn create(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Create)?;
-    let mut write = WriteContext::new(target, options.dry_run, warnings)
+    let mut write = WriteContext::new(resolved, options.dry_run, warnings)
         .with_author(Author::from_request(request));
-    let expected = ExpectedType { info: target.info, version: target.version };
+    let expected = ExpectedType { info: resolved.info, version: resolved.version };
     let object =
         body::decode(expected, request.media, &request.body, options.fields, write.warnings)?;
     let stored = run(&mut write, object).await?;
@@ -64,8 +64,8 @@ pub async fn run(write: &mut WriteContext<'_>, object: Object) -> Result<ResultO
 
 /// Runs the steps before name generation: clears server-managed fields and runs mutating admission.
 async fn mutate(write: &mut WriteContext<'_>, mut object: Object) -> Result<Object, Status> {
-    let info = write.target.info;
-    if let Some(feature) = info.strategy.and_then(|s| s.create_unimplemented) {
+    let info = write.resolved.info;
+    if let Some(feature) = info.strategy.and_then(|s| s.unimplemented_feature) {
         return Err(Status::not_implemented(feature));
     }
     if !object.get("metadata").is_some_and(Value::is_object) {
@@ -74,14 +74,14 @@ async fn mutate(write: &mut WriteContext<'_>, mut object: Object) -> Result<Obje
     wipe_server_fields(&mut object);
     write.ensure_namespace(&mut object)?;
     if info.terminating {
-        let why = "create not allowed while custom resource definition is terminating";
-        return Err(Status::forbidden(write.about(object.name()), why));
+        let reason = "create not allowed while custom resource definition is terminating";
+        return Err(Status::forbidden(write.subject(object.name()), reason));
     }
     dedup_owners(&mut object, write.warnings);
-    fields::record_update(write.target, &write.author, None, &mut object).await;
+    fields::record_update(write.resolved, &write.author, None, &mut object).await;
     let name = object.name().to_owned();
     let attributes = write.attributes(Operation::Create, &name, None);
-    write.target.surface.admission.mutate(&attributes, &mut object).await?;
+    write.resolved.surface.admission.mutate(&attributes, &mut object).await?;
     dedup_owners(&mut object, write.warnings);
     Ok(object)
 }
@@ -102,7 +102,7 @@ async fn prepare_and_validate(
     object.set_meta("creationTimestamp", time::now());
     object.set_meta("uid", uid::new());
     write.prepare_create(&mut object);
-    let validation = crd::validate_on_pool(write.target, &mut object, None).await?;
+    let validation = crd::validate_on_pool(write.resolved, &mut object, None).await?;
     let errors = write.validate_create(&object, validation.errors);
     write.check_errors(&object, object.name(), &errors)?;
     write.add_warnings(&object, None, validation.warnings);
@@ -113,28 +113,28 @@ async fn prepare_and_validate(
     }
     object.remove_at(&["metadata", "resourceVersion"]);
     let attributes = write.attributes(Operation::Create, object.name(), None);
-    write.target.surface.admission.validate(&attributes, Some(&object)).await?;
+    write.resolved.surface.admission.validate(&attributes, Some(&object)).await?;
     Ok(object)
 }
 
 async fn store(write: &mut WriteContext<'_>, object: Object) -> Result<ResultObject, Status> {
     let object = prepare_and_validate(write, object).await?;
-    let backend = &write.target.surface.backend;
+    let backend = &write.resolved.surface.backend;
     let name = object.name().to_owned();
-    let (info, key) = (write.target.info, write.key(&name));
+    let (info, key) = (write.resolved.info, write.key(&name));
     if write.dry_run {
         let existing = backend.get(info, &key, Freshness::Newest).await;
-        return match existing.map_err(|e| from_registry(&e, write.about(&name)))? {
+        return match existing.map_err(|e| from_registry(&e, write.subject(&name)))? {
             Some(existing) => Err(already_exists_error(write, &name, existing.deleting)),
             None => Ok(ResultObject::Object(object)),
         };
     }
     let mut object = write.to_storage(object).await?;
-    let cluster = write.target.cluster();
-    let accepts = || write.target.surface.directory.allows_create(cluster, &info.gr);
+    let cluster = write.resolved.cluster();
+    let accepts = || write.resolved.surface.directory.allows_create(cluster, &info.gr);
     let workspace_deleting_error = || {
-        let why = format!("the workspace {cluster} is being deleted");
-        Err(Status::forbidden(write.about(&name), why))
+        let reason = format!("the workspace {cluster} is being deleted");
+        Err(Status::forbidden(write.subject(&name), reason))
     };
     if !accepts() {
         return workspace_deleting_error();
@@ -148,7 +148,7 @@ async fn store(write: &mut WriteContext<'_>, object: Object) -> Result<ResultObj
         // the informer has now caught up with our write.
         Ok(entry) if !accepts() => {
             let undone = undo(write, &key, entry.revision).await;
-            undone.map_err(|error| from_registry(&error, write.about(&name)))?;
+            undone.map_err(|error| from_registry(&error, write.subject(&name)))?;
             workspace_deleting_error()
         }
         Ok(entry) => Ok(ResultObject::Entry(entry)),
@@ -161,15 +161,15 @@ async fn store(write: &mut WriteContext<'_>, object: Object) -> Result<ResultObj
             }
             Err(status)
         }
-        Err(error) => Err(from_registry(&error, write.about(&name))),
+        Err(error) => Err(from_registry(&error, write.subject(&name))),
     }
 }
 
 /// Removes an object that should not have been created. A controller may have changed it already.
 async fn undo(write: &WriteContext<'_>, key: &ObjectKey, created: Revision) -> Result<(), Error> {
-    let (backend, mut revision) = (&write.target.surface.backend, created);
+    let (backend, mut revision) = (&write.resolved.surface.backend, created);
     for _ in 0..UNDO_TRIES_MAX {
-        match backend.delete(write.target.info, key, revision, write.guards).await {
+        match backend.delete(write.resolved.info, key, revision, write.guards).await {
             Err(Error::Conflict(Some(newer))) => revision = newer.revision,
             Ok(_) | Err(Error::Conflict(None) | Error::NotFound) => return Ok(()),
             Err(error) => return Err(error),
@@ -179,7 +179,7 @@ async fn undo(write: &WriteContext<'_>, key: &ObjectKey, created: Revision) -> R
 }
 
 fn already_exists_error(write: &WriteContext<'_>, name: &str, deleting: bool) -> Status {
-    let mut status = Status::already_exists(write.about(name));
+    let mut status = Status::already_exists(write.subject(name));
     if deleting {
         status.message = format!("object is being deleted: {}", status.message);
     }

@@ -64,56 +64,56 @@ impl DeleteOutcome {
 }
 
 pub async fn delete(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = parse_options(request)?;
     if options.ignore_read_errors {
-        return delete_unreadable(target).await;
+        return delete_unreadable(resolved).await;
     }
-    let mut write = WriteContext::new(target, options.dry_run, warnings);
+    let mut write = WriteContext::new(resolved, options.dry_run, warnings);
     match run(&mut write, &options).await? {
         DeleteOutcome::Terminating(ResultObject::Entry(entry)) => {
             match write.view(ResultObject::Entry(entry.clone())).await {
                 Ok(view) => Ok(Response::Object { code: 200, view }),
                 // The delete has succeeded, even if the webhook cannot convert the object for the
                 // response.
-                Err(_) => Ok(deleted_response(target.info, &entry)),
+                Err(_) => Ok(deleted_response(resolved.info, &entry)),
             }
         }
         DeleteOutcome::Terminating(stored) => {
             let view = write.view(stored).await?;
             Ok(Response::Object { code: 200, view })
         }
-        DeleteOutcome::Removed(entry) if returns_object(target.info) => {
-            let view = target.view(entry).await?;
+        DeleteOutcome::Removed(entry) if returns_object(resolved.info) => {
+            let view = resolved.view(entry).await?;
             Ok(Response::Object { code: 200, view })
         }
-        DeleteOutcome::Removed(entry) => Ok(deleted_response(target.info, &entry)),
+        DeleteOutcome::Removed(entry) => Ok(deleted_response(resolved.info, &entry)),
     }
 }
 
 /// Deletes an object that cannot be decoded. This bypasses finalizers, owners and admission, so it
 /// requires a separate permission (apiserver's `corrupt_obj_deleter.go`).
-async fn delete_unreadable(target: ResolvedRequest<'_>) -> Result<Response, Status> {
-    let (about, backend) = (target.about(), &target.surface.backend);
-    check_unsafe_delete(target).await?;
-    match backend.get(target.info, &target.key(), Freshness::Newest).await {
-        Ok(None) => return Err(Status::not_found(about)),
+async fn delete_unreadable(resolved: ResolvedRequest<'_>) -> Result<Response, Status> {
+    let (subject, backend) = (resolved.subject(), &resolved.surface.backend);
+    check_unsafe_delete(resolved).await?;
+    match backend.get(resolved.info, &resolved.key(), Freshness::Newest).await {
+        Ok(None) => return Err(Status::not_found(subject)),
         Err(Error::Unreadable { .. }) => {}
-        Err(error) => return Err(from_registry(&error, about)),
+        Err(error) => return Err(from_registry(&error, subject)),
         Ok(Some(_)) => {
-            let why = "is exclusively used to delete corrupt object(s), try again by removing this option";
-            let errors = [FieldError::invalid(IGNORE_READ_ERRORS, true, why)];
-            let gr = &target.info.gr;
-            return Err(Status::invalid(&gr.group, &gr.resource, target.name, &errors));
+            let reason = "is exclusively used to delete corrupt object(s), try again by removing this option";
+            let errors = [FieldError::invalid(IGNORE_READ_ERRORS, true, reason)];
+            let gr = &resolved.info.gr;
+            return Err(Status::invalid(&gr.group, &gr.resource, resolved.name, &errors));
         }
     }
-    let removed = backend.delete_unreadable(target.info, &target.key()).await;
-    removed.map_err(|e| from_registry(&e, about))?;
-    tracing::warn!(resource = %target.info.gr, cluster = %target.cluster(), name = target.name, user = %target.user.name, "deleted an object that could not be read");
-    Ok(success_response(target.info, target.name, ""))
+    let removed = backend.delete_unreadable(resolved.info, &resolved.key()).await;
+    removed.map_err(|e| from_registry(&e, subject))?;
+    tracing::warn!(resource = %resolved.info.gr, cluster = %resolved.cluster(), name = resolved.name, user = %resolved.user.name, "deleted an object that could not be read");
+    Ok(success_response(resolved.info, resolved.name, ""))
 }
 
 fn returns_object(info: &ResourceInfo) -> bool {
@@ -174,18 +174,18 @@ pub async fn run(
     write: &mut WriteContext<'_>,
     options: &DeleteOptions,
 ) -> Result<DeleteOutcome, Status> {
-    let target = write.target;
+    let resolved = write.resolved;
     // Namespaces and CRDs are deleted in stages. Pin the first uid that we see, so that a retry
     // cannot delete a recreated object.
-    let pins_uid = is_namespace(target.info) || crd::is_crd(target.info);
+    let pins_uid = is_namespace(resolved.info) || crd::is_crd(resolved.info);
     let mut uid = options.uid.clone();
-    let mut retry = RetryLoop::begin(target).await?;
+    let mut retry = RetryLoop::begin(resolved).await?;
     if pins_uid {
         retry.refresh().await?;
     }
     loop {
         let outcome = match retry.entry.clone() {
-            None => Err(Status::not_found(target.about())),
+            None => Err(Status::not_found(resolved.subject())),
             Some(entry) => attempt(write, options, pins_uid, &mut uid, entry).await,
         };
         if let Some(result) = retry.handle_outcome(outcome).await {
@@ -201,27 +201,27 @@ fn check_preconditions(
     old: &Object,
 ) -> Result<(), Status> {
     // Kubernetes names the kind here, not the resource.
-    let info = write.target.info;
-    let about = fp_object::status::StatusSubject {
+    let info = write.resolved.info;
+    let subject = fp_object::status::StatusSubject {
         group: &info.gr.group,
         resource: &info.kind,
-        name: write.target.name,
+        name: write.resolved.name,
     };
     if let Some(requested) = uid.filter(|requested| *requested != old.uid()) {
         let actual = old.uid();
-        let why = format!(
+        let reason = format!(
             "the UID in the precondition ({requested}) does not match the UID in record ({actual}). The object might have \
              been deleted and then recreated"
         );
-        return Err(Status::conflict(about, why));
+        return Err(Status::conflict(subject, reason));
     }
     if let Some(requested) = revision.filter(|requested| *requested != old.resource_version()) {
         let actual = old.resource_version();
-        let why = format!(
+        let reason = format!(
             "the ResourceVersion in the precondition ({requested}) does not match the ResourceVersion in record ({actual}). \
              The object might have been modified"
         );
-        return Err(Status::conflict(about, why));
+        return Err(Status::conflict(subject, reason));
     }
     Ok(())
 }
@@ -233,24 +233,24 @@ async fn attempt(
     uid: &mut Option<String>,
     entry: Arc<Entry>,
 ) -> Result<Attempt<DeleteOutcome>, Status> {
-    let target = write.target;
-    let old = &metadata::read(target, &entry).await?;
+    let resolved = write.resolved;
+    let old = &metadata::read(resolved, &entry).await?;
     check_preconditions(write, uid.as_deref(), options.resource_version.as_deref(), old)?;
     if pins_uid {
         uid.get_or_insert_with(|| old.uid().to_owned());
     }
-    let surface = target.surface;
-    let attributes = write.attributes(Operation::Delete, target.name, Some(old));
+    let surface = resolved.surface;
+    let attributes = write.attributes(Operation::Delete, resolved.name, Some(old));
     surface.admission.validate(&attributes, None).await?;
-    if is_namespace(target.info) && old.is_deleting() && has_spec_finalizers(old) {
+    if is_namespace(resolved.info) && old.is_deleting() && has_spec_finalizers(old) {
         return Ok(Attempt::NotWritten(DeleteOutcome::Terminating(ResultObject::Entry(entry))));
     }
-    let (key, revision) = (target.key(), entry.revision);
-    let written = match mark_for_deletion(target.info, options, old) {
+    let (key, revision) = (resolved.key(), entry.revision);
+    let written = match mark_for_deletion(resolved.info, options, old) {
         None if write.dry_run => return Ok(Attempt::NotWritten(DeleteOutcome::Removed(entry))),
         None => surface
             .backend
-            .delete(target.info, &key, revision, write.guards)
+            .delete(resolved.info, &key, revision, write.guards)
             .await
             .map(DeleteOutcome::Removed),
         Some(marked) if marked == *old => {
@@ -264,14 +264,14 @@ async fn attempt(
         Some(marked) => {
             let marked = metadata::to_storage(write, marked).await?;
             let updated =
-                surface.backend.update(target.info, &key, revision, &marked, write.guards).await;
+                surface.backend.update(resolved.info, &key, revision, &marked, write.guards).await;
             updated.map(|entry| DeleteOutcome::Terminating(ResultObject::Entry(entry)))
         }
     };
     match written {
         Ok(outcome) => Ok(Attempt::Written(outcome)),
         Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
-        Err(error) => Err(from_registry(&error, target.about())),
+        Err(error) => Err(from_registry(&error, resolved.subject())),
     }
 }
 
@@ -321,11 +321,11 @@ fn mark_for_deletion(info: &ResourceInfo, options: &DeleteOptions, old: &Object)
     Some(object)
 }
 
-fn key_of(target: ResolvedRequest<'_>, view: &ObjectView) -> ObjectKey {
+fn key_of(resolved: ResolvedRequest<'_>, view: &ObjectView) -> ObjectKey {
     match &view.body {
         ObjectBody::Entry(entry) => entry.key.clone(),
         ObjectBody::Object(object) => {
-            fp_registry::key(target.cluster(), object.namespace(), object.name())
+            fp_registry::key(resolved.cluster(), object.namespace(), object.name())
         }
     }
 }
@@ -333,52 +333,56 @@ fn key_of(target: ResolvedRequest<'_>, view: &ObjectView) -> ObjectKey {
 /// Deletes the selected objects and returns them as a list. On an error, finishes the current batch
 /// of deletes and stops.
 pub async fn collection(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let list_options = ListOptions::parse(&request.query, false)?;
-    let selection =
-        Selection::parse(target.info, target.version, list_options.labels, list_options.fields)?;
+    let selection = Selection::parse(
+        resolved.info,
+        resolved.version,
+        list_options.labels,
+        list_options.fields,
+    )?;
     let options = parse_options(request)?;
     if options.ignore_read_errors {
-        let why = "is not allowed with DELETECOLLECTION, try again after removing the option";
-        return Err(Status::bad_request(format!("{IGNORE_READ_ERRORS} {why}")));
+        let reason = "is not allowed with DELETECOLLECTION, try again after removing the option";
+        return Err(Status::bad_request(format!("{IGNORE_READ_ERRORS} {reason}")));
     }
-    let (page, meta) = list::read_page(target, &list_options, &selection).await?;
-    let projection = Projection::new(target, selection);
+    let (page, meta) = list::read_page(resolved, &list_options, &selection).await?;
+    let projection = Projection::new(resolved, selection);
     let sizes = page.entries.iter().map(|entry| entry.bytes());
     let (largest, total) = (sizes.clone().max().unwrap_or(1), sizes.sum::<usize>());
     let concurrency = (CONCURRENT_BYTES_MAX / largest).clamp(1, CONCURRENT_DELETES_MAX);
     // Concurrent deletes share the request's memory reservation, so reserve enough for all of them.
     let in_memory =
         if projection.selection.needs_webhook() { total } else { total.min(largest * concurrency) };
-    target.reserve(OBJECT_FACTOR * in_memory).await?;
+    resolved.reserve(OBJECT_FACTOR * in_memory).await?;
     let (source, keys): (_, Vec<ObjectKey>) = if projection.selection.needs_webhook() {
         let views = projection.select_views(page.entries).await?;
-        let keys = views.iter().map(|view| key_of(target, view)).collect();
+        let keys = views.iter().map(|view| key_of(resolved, view)).collect();
         (ItemSource::Ready(Arc::new(views)), keys)
     } else {
         let keys = page.entries.iter().map(|entry| entry.key.clone()).collect();
         (ItemSource::Stored(Arc::new(projection), Arc::new(page.entries)), keys)
     };
     for batch in keys.chunks(concurrency) {
-        let deletes = batch.iter().map(|key| delete_item(target, &options, key));
+        let deletes = batch.iter().map(|key| delete_item(resolved, &options, key));
         for outcome in join_all(deletes).await {
             warnings.extend(outcome?);
         }
     }
-    Ok(Response::List(List::new(target, page.revision, meta, source)))
+    Ok(Response::List(List::new(resolved, page.revision, meta, source)))
 }
 
 /// Deletes one object of a collection if it still exists. Returns the warnings.
 async fn delete_item(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     options: &DeleteOptions,
     key: &ObjectKey,
 ) -> Result<Vec<String>, Status> {
     let mut warnings = Vec::new();
-    let item = ResolvedRequest { namespace: &key.namespace, name: &key.name, ..target };
+    let item = ResolvedRequest { namespace: &key.namespace, name: &key.name, ..resolved };
     match run(&mut WriteContext::new(item, options.dry_run, &mut warnings), options).await {
         Err(status) if status.reason != Reason::NotFound => Err(status),
         _ => Ok(warnings),
@@ -387,23 +391,23 @@ async fn delete_item(
 
 /// Checks that the caller may delete an unreadable object (apiserver's
 /// `plugin/policy/unsafedelete`).
-async fn check_unsafe_delete(target: ResolvedRequest<'_>) -> Result<(), Status> {
+async fn check_unsafe_delete(resolved: ResolvedRequest<'_>) -> Result<(), Status> {
     const VERB: &str = "unsafe-delete-ignore-read-errors";
-    let gr = &target.info.gr;
+    let gr = &resolved.info.gr;
     let attributes = fp_auth::Attributes {
-        namespace: target.namespace,
-        name: target.name,
+        namespace: resolved.namespace,
+        name: resolved.name,
         ..fp_auth::Attributes::for_resource(
-            target.user,
-            Some(target.scope),
+            resolved.user,
+            Some(resolved.scope),
             VERB,
-            [&gr.group, &target.version.name, &gr.resource],
+            [&gr.group, &resolved.version.name, &gr.resource],
         )
     };
-    let verdict = target.surface.authorizer.authorize(&attributes).await;
+    let verdict = resolved.surface.authorizer.authorize(&attributes).await;
     if verdict.allowed() {
         return Ok(());
     }
-    let why = format!("not permitted to do {VERB:?}, reason: {}", verdict.reason);
-    Err(Status::forbidden(target.about(), why))
+    let reason = format!("not permitted to do {VERB:?}, reason: {}", verdict.reason);
+    Err(Status::forbidden(resolved.subject(), reason))
 }

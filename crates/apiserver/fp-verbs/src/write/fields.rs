@@ -70,30 +70,32 @@ fn manager_from_user_agent(user_agent: &str) -> String {
 /// Records the author's changes in the managed fields of `object`. `old` is `None` for a new
 /// object.
 pub async fn record_update(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     author: &Author,
     old: Option<&Object>,
     object: &mut Object,
 ) {
     let Author::Manager(manager) = author else { return };
-    let live = live_or_empty(target, old);
-    let sub = match target.sub {
+    let live = live_or_empty(resolved, old);
+    let sub = match resolved.sub {
         // Only custom resources with a status subresource need two entries. Creating a built-in
         // does not write its status, and without the subresource the status is an ordinary field.
-        Subresource::MainAndStatus if target.info.strategy.is_some() || !target.version.status => {
+        Subresource::MainAndStatus
+            if resolved.info.strategy.is_some() || !resolved.version.status =>
+        {
             Subresource::Main
         }
         sub => sub,
     };
     if sub != Subresource::MainAndStatus {
-        return update(target, sub, &live, object, manager).await;
+        return update(resolved, sub, &live, object, manager).await;
     }
     // Record this as an update of the main resource followed by a status update.
     let status = object.remove("status");
     if let Some(old) = live.get("status") {
         object.insert("status".into(), old.clone());
     }
-    update(target, Subresource::Main, &live, object, manager).await;
+    update(resolved, Subresource::Main, &live, object, manager).await;
     if status.as_ref() == live.get("status") {
         return;
     }
@@ -102,11 +104,11 @@ pub async fn record_update(
         Some(status) => drop(object.insert("status".into(), status)),
         None => drop(object.remove("status")),
     }
-    update(target, Subresource::Status, &without_new_status, object, manager).await;
+    update(resolved, Subresource::Status, &without_new_status, object, manager).await;
 }
 
 async fn update(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     sub: Subresource,
     live: &Object,
     object: &mut Object,
@@ -122,27 +124,27 @@ async fn update(
         }
         fields.update(live, object, manager);
     };
-    with_field_manager(target, sub, record_update).await;
+    with_field_manager(resolved, sub, record_update).await;
 }
 
 /// Merges an applied configuration into the object. The result has not been normalized yet.
 pub async fn apply(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     old: Option<&Object>,
     config: &Object,
     manager: &str,
     force: bool,
 ) -> Result<Object, Status> {
-    let live = live_or_empty(target, old);
+    let live = live_or_empty(resolved, old);
     let applied = |fields: FieldManager<'_>| fields.apply(&live, config, manager, force);
-    with_field_manager(target, target.sub, applied).await.map_err(apply_error_status)
+    with_field_manager(resolved, resolved.sub, applied).await.map_err(apply_error_status)
 }
 
 /// Converts an apply error into a `Status`.
 pub fn apply_error_status(error: fp_apply::Error) -> Status {
     match error {
-        fp_apply::Error::BadRequest(why) => Status::bad_request(why),
-        fp_apply::Error::Internal(why) => Status::new(500, Reason::Unknown, why),
+        fp_apply::Error::BadRequest(reason) => Status::bad_request(reason),
+        fp_apply::Error::Internal(reason) => Status::new(500, Reason::Unknown, reason),
         fp_apply::Error::Conflicts(conflicts) => {
             let cause =
                 |(message, field)| Cause { reason: "FieldManagerConflict".into(), message, field };
@@ -177,16 +179,16 @@ pub fn preserve_timestamps(object: &mut Object, old: &Object) {
 }
 
 /// Returns the existing object, or an empty one for a create.
-fn live_or_empty<'a>(target: ResolvedRequest<'_>, old: Option<&'a Object>) -> Cow<'a, Object> {
-    old.map_or_else(|| Cow::Owned(empty_object(target)), Cow::Borrowed)
+fn live_or_empty<'a>(resolved: ResolvedRequest<'_>, old: Option<&'a Object>) -> Cow<'a, Object> {
+    old.map_or_else(|| Cow::Owned(empty_object(resolved)), Cow::Borrowed)
 }
 
 /// Builds the zero value of the kind, as Kubernetes would.
-fn empty_object(target: ResolvedRequest<'_>) -> Object {
+fn empty_object(resolved: ResolvedRequest<'_>) -> Object {
     let mut object = Object::new();
-    object.insert("kind".into(), Value::from(&*target.info.kind));
-    object.insert("apiVersion".into(), target.info.api_version(&target.version.name).into());
-    match target.info.proto {
+    object.insert("kind".into(), Value::from(&*resolved.info.kind));
+    object.insert("apiVersion".into(), resolved.info.api_version(&resolved.version.name).into());
+    match resolved.info.proto {
         Some(message) => proto::conform(message, &object, &mut Vec::new()).unwrap_or(object),
         None => object,
     }
@@ -203,16 +205,16 @@ fn version_of<'a>(info: &'a ResourceInfo, api_version: &str) -> Option<&'a Versi
 /// `f` is synchronous and cannot wait for a conversion webhook. If it needs one, we call the
 /// webhook and then run `f` again with the result.
 async fn with_field_manager<T: Send>(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     sub: Subresource,
     mut f: impl FnMut(FieldManager<'_>) -> T + Send,
 ) -> T {
     let now = time::now();
     let mut completed = Vec::new();
     loop {
-        let (result, pending) = try_with_field_manager(target, sub, &now, &completed, &mut f);
+        let (result, pending) = try_with_field_manager(resolved, sub, &now, &completed, &mut f);
         let Some(pending) = pending else { return result };
-        completed.push(pending.call_webhook(target).await);
+        completed.push(pending.call_webhook(resolved).await);
     }
 }
 
@@ -230,12 +232,12 @@ struct PendingConversion {
 }
 
 impl PendingConversion {
-    async fn call_webhook(self, target: ResolvedRequest<'_>) -> CompletedConversion {
+    async fn call_webhook(self, resolved: ResolvedRequest<'_>) -> CompletedConversion {
         let Self { object, to } = self;
-        let version = version_of(target.info, &to).expect("the version was checked earlier");
-        let webhook_client = &target.surface.webhook_client;
+        let version = version_of(resolved.info, &to).expect("the version was checked earlier");
+        let webhook_client = &resolved.surface.webhook_client;
         let converted =
-            conversion::convert_one(webhook_client, target.info, object.clone(), version).await;
+            conversion::convert_one(webhook_client, resolved.info, object.clone(), version).await;
         CompletedConversion {
             object,
             to,
@@ -246,15 +248,15 @@ impl PendingConversion {
 
 /// Calls `f` once. If this also returns a pending conversion, the result of `f` must be discarded.
 fn try_with_field_manager<T>(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     sub: Subresource,
     now: &str,
     completed: &[CompletedConversion],
     f: &mut impl FnMut(FieldManager<'_>) -> T,
 ) -> (T, Option<PendingConversion>) {
     let pending = RefCell::new(None);
-    let info: &ResourceInfo = target.info;
-    let api_version = info.api_version(&target.version.name);
+    let info: &ResourceInfo = resolved.info;
+    let api_version = info.api_version(&resolved.version.name);
     let builtin: Option<Arc<Schema>> = fp_builtin::merge::schema(info);
     let schema = |version: &str| {
         let version = version_of(info, version)?;
@@ -275,7 +277,7 @@ fn try_with_field_manager<T>(
         if completed.len() >= CONVERSIONS_MAX {
             return Err(ConvertError("the managed fields require too many conversions".into()));
         }
-        let webhook_client = &target.surface.webhook_client;
+        let webhook_client = &resolved.surface.webhook_client;
         match conversion::try_convert_sync(webhook_client, info, object.clone(), version) {
             Some(converted) => converted.map_err(|s| ConvertError(s.message)),
             None => {
@@ -290,11 +292,11 @@ fn try_with_field_manager<T>(
             api_version: &api_version,
             schema: &schema,
             convert: &convert,
-            reset: &reset_fields(info, target.version, sub),
+            reset: &reset_fields(info, resolved.version, sub),
         },
         kind_name: &info.kind,
         subresource: subresource_name(sub),
-        empty: &|| empty_object(target),
+        empty: &|| empty_object(resolved),
         now,
     });
     (result, pending.into_inner())

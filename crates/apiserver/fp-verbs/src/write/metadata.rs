@@ -22,17 +22,17 @@ fn has_webhook(info: &ResourceInfo) -> bool {
 }
 
 /// Parses an entry, and converts it to the request's version unless that requires a webhook.
-pub async fn read(target: ResolvedRequest<'_>, entry: &Entry) -> Result<Object, Status> {
-    if !has_webhook(target.info) {
-        return target.object(entry).await;
+pub async fn read(resolved: ResolvedRequest<'_>, entry: &Entry) -> Result<Object, Status> {
+    if !has_webhook(resolved.info) {
+        return resolved.object(entry).await;
     }
-    target.reserve_for_object(entry).await?;
+    resolved.reserve_for_object(entry).await?;
     Ok(entry.object())
 }
 
 /// Converts an object returned by [`read`] back to its stored form.
 pub async fn to_storage(write: &WriteContext<'_>, object: Object) -> Result<Object, Status> {
-    if has_webhook(write.target.info) { Ok(object) } else { write.to_storage(object).await }
+    if has_webhook(write.resolved.info) { Ok(object) } else { write.to_storage(object).await }
 }
 
 /// Modifies the object if it still has this uid. Removing the last finalizer from a terminating
@@ -42,7 +42,7 @@ pub async fn change(
     uid: &str,
     change: impl Fn(&mut Object),
 ) -> Result<(), Status> {
-    let mut retry = RetryLoop::begin(write.target).await?;
+    let mut retry = RetryLoop::begin(write.resolved).await?;
     loop {
         let Some(entry) = retry.entry.clone() else { return Ok(()) };
         let outcome = attempt(write, uid, &change, &entry).await;
@@ -58,26 +58,26 @@ async fn attempt(
     change: impl Fn(&mut Object),
     entry: &Entry,
 ) -> Result<Attempt<()>, Status> {
-    let target = write.target;
-    let old = read(target, entry).await?;
+    let resolved = write.resolved;
+    let old = read(resolved, entry).await?;
     let mut new = old.clone();
     change(&mut new);
     if old.uid() != uid || new == old {
         return Ok(Attempt::NotWritten(()));
     }
-    let attributes = write.attributes(Operation::Update, target.name, Some(&old));
-    target.surface.admission.validate(&attributes, Some(&new)).await?;
-    let (backend, key) = (&target.surface.backend, target.key());
-    let written = if update::should_delete_during_update(target, &new, &old) {
-        backend.delete(target.info, &key, entry.revision, write.guards).await
+    let attributes = write.attributes(Operation::Update, resolved.name, Some(&old));
+    resolved.surface.admission.validate(&attributes, Some(&new)).await?;
+    let (backend, key) = (&resolved.surface.backend, resolved.key());
+    let written = if update::should_delete_during_update(resolved, &new, &old) {
+        backend.delete(resolved.info, &key, entry.revision, write.guards).await
     } else {
         let new = to_storage(write, new).await?;
-        backend.update(target.info, &key, entry.revision, &new, write.guards).await
+        backend.update(resolved.info, &key, entry.revision, &new, write.guards).await
     };
     match written {
         Ok(_) => Ok(Attempt::Written(())),
         Err(Error::NotFound) => Ok(Attempt::Conflict(None)),
         Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
-        Err(error) => Err(from_registry(&error, target.about())),
+        Err(error) => Err(from_registry(&error, resolved.subject())),
     }
 }

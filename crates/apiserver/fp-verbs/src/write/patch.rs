@@ -39,8 +39,9 @@ pub enum PatchType {
 impl PatchType {
     /// Determines the patch type from the body's media type. Call this before parsing the options,
     /// whose rules depend on it.
-    pub fn from_media(target: ResolvedRequest<'_>, media: Option<Media>) -> Result<Self, Status> {
-        let strategic = target.info.proto.is_some() || is_kubernetes_group(&target.info.gr.group);
+    pub fn from_media(resolved: ResolvedRequest<'_>, media: Option<Media>) -> Result<Self, Status> {
+        let strategic =
+            resolved.info.proto.is_some() || is_kubernetes_group(&resolved.info.gr.group);
         match media {
             Some(Media::JsonPatch) => Ok(Self::Json),
             Some(Media::MergePatch) => Ok(Self::Merge),
@@ -60,17 +61,17 @@ pub struct Patch {
 }
 
 pub async fn patch(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     if request.media == Some(Media::ApplyPatch) {
-        return apply::apply(target, request, warnings).await;
+        return apply::apply(resolved, request, warnings).await;
     }
-    let patch_type = PatchType::from_media(target, request.media)?;
+    let patch_type = PatchType::from_media(resolved, request.media)?;
     let options = WriteOptions::parse(&request.query, WriteKind::Patch)?;
-    let mut patch = Patch::new(target, patch_type, request, options.fields);
-    let mut write = WriteContext::new(target, options.dry_run, warnings)
+    let mut patch = Patch::new(resolved, patch_type, request, options.fields);
+    let mut write = WriteContext::new(resolved, options.dry_run, warnings)
         .with_author(Author::from_request(request));
     let outcome = update::run(&mut write, &mut patch).await?;
     update::build_response(&write, outcome).await
@@ -78,13 +79,19 @@ pub async fn patch(
 
 impl Patch {
     pub fn new(
-        target: ResolvedRequest<'_>,
+        resolved: ResolvedRequest<'_>,
         patch_type: PatchType,
         request: &Request,
         fields: FieldValidation,
     ) -> Self {
-        let version = target.version.name.clone();
-        Self { patch_type, body: request.body.clone(), fields, info: target.info.clone(), version }
+        let version = resolved.version.name.clone();
+        Self {
+            patch_type,
+            body: request.body.clone(),
+            fields,
+            info: resolved.info.clone(),
+            version,
+        }
     }
 
     fn version(&self) -> &VersionInfo {
@@ -109,10 +116,10 @@ impl Patch {
             PatchType::Strategic => self.apply_strategic(current.clone()),
         };
         result.map_err(|error| match error {
-            patch::Error::Malformed(why) => Status::bad_request(why),
+            patch::Error::Malformed(reason) => Status::bad_request(reason),
             patch::Error::TooManyOperations(_) => Status::too_large(error),
-            patch::Error::Rejected(why) => {
-                tracing::debug!(%why, "cannot apply patch");
+            patch::Error::Rejected(reason) => {
+                tracing::debug!(%reason, "cannot apply patch");
                 Status::new(422, Reason::Invalid, patch::REJECTED_MESSAGE)
                     .with_details(Details::default())
             }
@@ -155,8 +162,8 @@ impl Patch {
 }
 
 /// Builds the 422 for a patch whose result is invalid.
-fn invalid_patch(patched: &str, why: &str) -> Status {
-    Status::invalid("", "", "", &[FieldError::invalid("patch", Value::from(patched), why)])
+fn invalid_patch(patched: &str, reason: &str) -> Status {
+    Status::invalid("", "", "", &[FieldError::invalid("patch", Value::from(patched), reason)])
 }
 
 #[async_trait]
@@ -172,7 +179,7 @@ impl Updater for Patch {
         body::check_api_version(expected, &object)?;
         match body::normalize(expected, &mut object, self.fields != FieldValidation::Ignore) {
             Ok(unknown) => strict_errors.extend(unknown),
-            Err(why) => return Err(invalid_patch(&json::to_go_string(&object), &why)),
+            Err(reason) => return Err(invalid_patch(&json::to_go_string(&object), &reason)),
         }
         self.report_strict_errors(&object, strict_errors, warnings)?;
         Ok(object)

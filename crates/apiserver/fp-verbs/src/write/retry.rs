@@ -31,7 +31,7 @@ pub enum Attempt<T> {
 }
 
 pub struct RetryLoop<'a> {
-    target: ResolvedRequest<'a>,
+    resolved: ResolvedRequest<'a>,
     /// The object for the next attempt.
     pub entry: Option<Arc<Entry>>,
     /// Whether `entry` is known to be the latest state.
@@ -43,11 +43,12 @@ pub struct RetryLoop<'a> {
 }
 
 impl<'a> RetryLoop<'a> {
-    pub async fn begin(target: ResolvedRequest<'a>) -> Result<Self, Status> {
-        let cached = target.surface.backend.get(target.info, &target.key(), Freshness::Any).await;
-        let cached = cached.map_err(|e| from_registry(&e, target.about()))?;
+    pub async fn begin(resolved: ResolvedRequest<'a>) -> Result<Self, Status> {
+        let cached =
+            resolved.surface.backend.get(resolved.info, &resolved.key(), Freshness::Any).await;
+        let cached = cached.map_err(|e| from_registry(&e, resolved.subject()))?;
         let mut retry =
-            Self { target, is_latest: false, entry: cached, conflicts: 0, write_lock: None };
+            Self { resolved, is_latest: false, entry: cached, conflicts: 0, write_lock: None };
         if retry.entry.is_none() {
             retry.refresh().await?;
         }
@@ -64,14 +65,14 @@ impl<'a> RetryLoop<'a> {
             Ok(Attempt::Conflict(current)) => {
                 self.conflicts += 1;
                 if self.conflicts > CONFLICTS_MAX {
-                    return Some(Err(Status::conflict(self.target.about(), OPTIMISTIC_LOCK)));
+                    return Some(Err(Status::conflict(self.resolved.subject(), OPTIMISTIC_LOCK)));
                 }
                 if self.write_lock.is_some() {
                     (self.entry, self.is_latest) = (current, true);
                     return None;
                 }
-                let object = (self.target.info.gr.clone(), self.target.key());
-                self.write_lock = Some(self.target.surface.write_locks.lock(object).await);
+                let object = (self.resolved.info.gr.clone(), self.resolved.key());
+                self.write_lock = Some(self.resolved.surface.write_locks.lock(object).await);
                 // Others may have changed the object during the wait.
                 return self.refresh().await.err().map(Err);
             }
@@ -92,9 +93,10 @@ impl<'a> RetryLoop<'a> {
 
     /// Reloads the object with a consistent read.
     pub async fn refresh(&mut self) -> Result<(), Status> {
-        let target = self.target;
-        let found = target.surface.backend.get(target.info, &target.key(), Freshness::Newest).await;
-        self.entry = found.map_err(|e| from_registry(&e, target.about()))?;
+        let resolved = self.resolved;
+        let found =
+            resolved.surface.backend.get(resolved.info, &resolved.key(), Freshness::Newest).await;
+        self.entry = found.map_err(|e| from_registry(&e, resolved.subject()))?;
         self.is_latest = true;
         Ok(())
     }

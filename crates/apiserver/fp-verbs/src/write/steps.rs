@@ -37,7 +37,7 @@ pub enum ResultObject {
 
 /// The state of a write in progress.
 pub struct WriteContext<'a> {
-    pub target: ResolvedRequest<'a>,
+    pub resolved: ResolvedRequest<'a>,
     pub dry_run: bool,
     pub guards: &'a [Guard],
     pub author: Author,
@@ -46,8 +46,12 @@ pub struct WriteContext<'a> {
 }
 
 impl<'a> WriteContext<'a> {
-    pub fn new(target: ResolvedRequest<'a>, dry_run: bool, warnings: &'a mut Vec<String>) -> Self {
-        Self { target, dry_run, guards: &[], author: Author::default(), warnings }
+    pub fn new(
+        resolved: ResolvedRequest<'a>,
+        dry_run: bool,
+        warnings: &'a mut Vec<String>,
+    ) -> Self {
+        Self { resolved, dry_run, guards: &[], author: Author::default(), warnings }
     }
 
     pub fn with_author(mut self, author: Author) -> Self {
@@ -55,15 +59,15 @@ impl<'a> WriteContext<'a> {
         self
     }
 
-    pub fn about<'b>(&self, name: &'b str) -> StatusSubject<'b>
+    pub fn subject<'b>(&self, name: &'b str) -> StatusSubject<'b>
     where
         'a: 'b,
     {
-        status::about(self.target.info, name)
+        status::subject(self.resolved.info, name)
     }
 
     pub fn key(&self, name: &str) -> ObjectKey {
-        fp_registry::key(self.target.cluster(), self.target.namespace, name)
+        fp_registry::key(self.resolved.cluster(), self.resolved.namespace, name)
     }
 
     pub fn attributes<'b>(
@@ -72,15 +76,15 @@ impl<'a> WriteContext<'a> {
         name: &'b str,
         old: Option<&'b Object>,
     ) -> Attributes<'b> {
-        let target = &self.target;
+        let resolved = &self.resolved;
         Attributes {
-            user: target.user,
-            cluster: target.cluster(),
-            info: target.info,
-            version: &target.version.name,
-            sub: target.sub,
+            user: resolved.user,
+            cluster: resolved.cluster(),
+            info: resolved.info,
+            version: &resolved.version.name,
+            sub: resolved.sub,
             operation,
-            namespace: target.namespace,
+            namespace: resolved.namespace,
             name,
             dry_run: self.dry_run,
             old,
@@ -98,7 +102,7 @@ impl<'a> WriteContext<'a> {
         if errors.is_empty() {
             return Ok(());
         }
-        let info = self.target.info;
+        let info = self.resolved.info;
         let kind = if info.strategy.is_some() { &*info.kind } else { object.kind() };
         Err(Status::invalid(&info.gr.group, kind, name, errors))
     }
@@ -106,7 +110,7 @@ impl<'a> WriteContext<'a> {
     /// Sets the object's namespace to the request's namespace. Fails if the body specifies a
     /// different one.
     pub fn ensure_namespace(&self, object: &mut Object) -> Result<(), Status> {
-        let (requested, given) = (self.target.namespace, object.namespace());
+        let (requested, given) = (self.resolved.namespace, object.namespace());
         if requested.is_empty() {
             object.remove_at(&["metadata", "namespace"]);
         } else if given.is_empty() {
@@ -129,7 +133,7 @@ impl<'a> WriteContext<'a> {
 
     /// Converts the object to its stored form.
     pub async fn to_storage(&self, object: Object) -> Result<Object, Status> {
-        let ResolvedRequest { surface, info, version, .. } = self.target;
+        let ResolvedRequest { surface, info, version, .. } = self.resolved;
         view::to_storage(&surface.webhook_client, info, version, object).await
     }
 
@@ -137,7 +141,7 @@ impl<'a> WriteContext<'a> {
     /// is not guaranteed after a conversion, or if a create may have removed a `status` that has a
     /// default.
     fn wrote_clean(&self) -> bool {
-        let (info, version) = (self.target.info, self.target.version);
+        let (info, version) = (self.resolved.info, self.resolved.version);
         let no_status_default = !version.status
             || version.schema.as_ref().is_none_or(|schema| !schema.has_default_for("status"));
         version.name == info.storage_version().name && no_status_default
@@ -147,12 +151,12 @@ impl<'a> WriteContext<'a> {
         match stored {
             ResultObject::Entry(entry) => {
                 if self.wrote_clean() {
-                    entry.mark_clean(self.target.info.content_hash);
+                    entry.mark_clean(self.resolved.info.content_hash);
                 }
-                self.target.view(entry).await
+                self.resolved.view(entry).await
             }
             ResultObject::Object(object) => {
-                let ResolvedRequest { surface, info, version, .. } = self.target;
+                let ResolvedRequest { surface, info, version, .. } = self.resolved;
                 let object =
                     view::simulate_round_trip(&surface.webhook_client, info, version, object)
                         .await?;
@@ -205,12 +209,12 @@ pub fn dedup_owners(object: &mut Object, warnings: &mut Vec<String>) {
 /// their schema.
 impl WriteContext<'_> {
     pub fn prepare_create(&self, object: &mut Object) {
-        let target = &self.target;
-        if let Some(strategy) = target.info.strategy {
+        let resolved = &self.resolved;
+        if let Some(strategy) = resolved.info.strategy {
             (strategy.prepare_create)(object);
             return;
         }
-        if target.version.status && target.sub != Subresource::MainAndStatus {
+        if resolved.version.status && resolved.sub != Subresource::MainAndStatus {
             object.remove("status");
         }
         object.set_meta("generation", 1);
@@ -223,17 +227,17 @@ impl WriteContext<'_> {
         object: &Object,
         crd_errors: Option<Vec<FieldError>>,
     ) -> Vec<FieldError> {
-        let target = self.target;
+        let resolved = self.resolved;
         if let Some(error) = too_many_owners(object, None) {
             return vec![error];
         }
-        if let Some(strategy) = target.info.strategy {
+        if let Some(strategy) = resolved.info.strategy {
             let mut errors = crd_errors.unwrap_or_else(|| (strategy.validate)(object));
             if errors.is_empty() {
                 errors = object_meta::validate(
                     object,
-                    target.info.namespaced(),
-                    names::name_is_path_segment,
+                    resolved.info.namespaced(),
+                    names::validate_path_segment_name,
                     METADATA,
                 );
             }
@@ -243,26 +247,27 @@ impl WriteContext<'_> {
         if !errors.is_empty() {
             return errors;
         }
-        let name_fn = if target.info.path_segment_names {
-            names::name_is_path_segment
+        let name_fn = if resolved.info.path_segment_names {
+            names::validate_path_segment_name
         } else {
-            names::name_is_dns_subdomain
+            names::validate_subdomain_name
         };
-        let mut errors = object_meta::validate(object, target.info.namespaced(), name_fn, METADATA);
-        if let Some(schema) = &target.version.schema {
+        let mut errors =
+            object_meta::validate(object, resolved.info.namespaced(), name_fn, METADATA);
+        if let Some(schema) = &resolved.version.schema {
             errors.extend(schema.validate(object, None, &mut Vec::new()));
         }
-        errors.extend(replicas::validate(target.version, object, true));
+        errors.extend(replicas::validate(resolved.version, object, true));
         errors
     }
 
     pub fn prepare_update(&self, object: &mut Object, old: &Object) {
-        let target = &self.target;
-        if let Some(strategy) = target.info.strategy {
-            (strategy.prepare_update)(object, old, target.sub);
+        let resolved = &self.resolved;
+        if let Some(strategy) = resolved.info.strategy {
+            (strategy.prepare_update)(object, old, resolved.sub);
             return;
         }
-        if target.sub == Subresource::Status {
+        if resolved.sub == Subresource::Status {
             let status = object.remove("status");
             let revision = object.resource_version().to_owned();
             *object = old.clone();
@@ -272,11 +277,11 @@ impl WriteContext<'_> {
             set_or_remove(object, "status", status);
             return;
         }
-        if target.version.status && target.sub != Subresource::MainAndStatus {
+        if resolved.version.status && resolved.sub != Subresource::MainAndStatus {
             set_or_remove(object, "status", old.get("status").cloned());
         }
         let affects_generation =
-            |key: &str| key != "metadata" && !(target.version.status && key == "status");
+            |key: &str| key != "metadata" && !(resolved.version.status && key == "status");
         let same = |a: &Object, b: &Object| {
             a.iter().all(|(key, value)| !affects_generation(key) || b.get(key) == Some(value))
         };
@@ -291,17 +296,17 @@ impl WriteContext<'_> {
         old: &Object,
         crd_errors: Option<Vec<FieldError>>,
     ) -> Vec<FieldError> {
-        let target = self.target;
+        let resolved = self.resolved;
         if let Some(error) = too_many_owners(object, Some(old)) {
             return vec![error];
         }
-        let namespaced = target.info.namespaced();
+        let namespaced = resolved.info.namespaced();
         let mut errors =
-            object_meta::validate(object, namespaced, names::name_is_path_segment, METADATA);
+            object_meta::validate(object, namespaced, names::validate_path_segment_name, METADATA);
         errors.extend(object_meta::validate_update(object, old, METADATA));
-        if let Some(strategy) = target.info.strategy {
+        if let Some(strategy) = resolved.info.strategy {
             let strategy_errors =
-                crd_errors.unwrap_or_else(|| (strategy.validate_update)(object, old, target.sub));
+                crd_errors.unwrap_or_else(|| (strategy.validate_update)(object, old, resolved.sub));
             errors.extend(strategy_errors);
             return errors;
         }
@@ -309,8 +314,8 @@ impl WriteContext<'_> {
         if !types.is_empty() {
             return types;
         }
-        let status_only = target.sub == Subresource::Status;
-        if let Some(schema) = &target.version.schema {
+        let status_only = resolved.sub == Subresource::Status;
+        if let Some(schema) = &resolved.version.schema {
             let mut ratcheted = Vec::new();
             errors.extend(if status_only {
                 schema.validate_status(object, Some(old), &mut ratcheted)
@@ -324,14 +329,16 @@ impl WriteContext<'_> {
                 }
             }
         }
-        errors.extend(replicas::validate(target.version, object, !status_only));
+        errors.extend(replicas::validate(resolved.version, object, !status_only));
         errors
     }
 
     fn type_errors(&self, object: &Object) -> Vec<FieldError> {
         let mut errors = Vec::new();
-        let (kind, api_version) =
-            (&*self.target.info.kind, self.target.info.api_version(&self.target.version.name));
+        let (kind, api_version) = (
+            &*self.resolved.info.kind,
+            self.resolved.info.api_version(&self.resolved.version.name),
+        );
         if object.kind() != kind {
             errors.push(FieldError::invalid("kind", object.kind(), format!("must be {kind}")));
         }
@@ -353,13 +360,13 @@ impl WriteContext<'_> {
         old: Option<&Object>,
         crd_warnings: Vec<String>,
     ) {
-        let info = self.target.info;
+        let info = self.resolved.info;
         for warning in crd_warnings {
             if !self.warnings.contains(&warning) {
                 self.warnings.push(warning);
             }
         }
-        if info.strategy.is_none() && self.target.sub != Subresource::Status {
+        if info.strategy.is_none() && self.resolved.sub != Subresource::Status {
             self.warn_about_finalizers(object, old);
         }
     }
@@ -383,16 +390,16 @@ impl WriteContext<'_> {
     }
 
     pub fn allows_unconditional_update(&self) -> bool {
-        self.target.info.strategy.is_some_and(|s| s.allow_unconditional_update)
+        self.resolved.info.strategy.is_some_and(|s| s.allow_unconditional_update)
     }
 
     pub fn allows_create_on_update(&self) -> bool {
-        self.target.sub == Subresource::Main
-            && self.target.info.strategy.is_some_and(|s| s.allow_create_on_update)
+        self.resolved.sub == Subresource::Main
+            && self.resolved.info.strategy.is_some_and(|s| s.allow_create_on_update)
     }
 
     pub fn version(&self) -> &VersionInfo {
-        self.target.version
+        self.resolved.version
     }
 }
 

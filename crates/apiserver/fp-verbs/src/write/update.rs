@@ -38,7 +38,7 @@ pub trait Updater: Send + Sync {
         None
     }
     /// Returns the new object. `current` is `None` if the object does not exist. Called once per
-    /// attempt, after the resourceVersion check.
+    /// attempt.
     async fn apply(
         &mut self,
         current: Option<&Object>,
@@ -74,8 +74,9 @@ impl Updater for Replace {
     }
 
     async fn apply(&mut self, _: Option<&Object>, _: &mut Vec<String>) -> Result<Object, Status> {
-        // With an expected revision, a retry fails before it gets here, so the body does not need
-        // to be cloned.
+        // With an expected revision, a retry cannot succeed, so the body does not need to be
+        // cloned. If the object was deleted in between, the retry gets an empty object and fails
+        // validation.
         Ok(match self.expected_revision {
             Some(_) => std::mem::take(&mut self.object),
             None => self.object.clone(),
@@ -89,23 +90,23 @@ impl Updater for Replace {
 
 /// The result of a successful update.
 pub struct UpdateOutcome {
-    pub stored: ResultObject,
+    pub object: ResultObject,
     pub created: bool,
 }
 
 pub async fn update(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     request: &Request,
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Update)?;
-    let mut write = WriteContext::new(target, options.dry_run, warnings)
+    let mut write = WriteContext::new(resolved, options.dry_run, warnings)
         .with_author(Author::from_request(request));
-    let expected = ExpectedType { info: target.info, version: target.version };
+    let expected = ExpectedType { info: resolved.info, version: resolved.version };
     let mut object =
         body::decode(expected, request.media, &request.body, options.fields, write.warnings)?;
     write.ensure_namespace(&mut object)?;
-    check_name(&object, target.name)?;
+    check_name(&object, resolved.name)?;
     dedup_owners(&mut object, write.warnings);
     let outcome = run(&mut write, &mut Replace::new(object)).await?;
     build_response(&write, outcome).await
@@ -116,7 +117,7 @@ pub async fn build_response(
     outcome: UpdateOutcome,
 ) -> Result<Response, Status> {
     let code = if outcome.created { 201 } else { 200 };
-    Ok(Response::Object { code, view: write.view(outcome.stored).await? })
+    Ok(Response::Object { code, view: write.view(outcome.object).await? })
 }
 
 pub fn check_name(object: &Object, name: &str) -> Result<(), Status> {
@@ -140,7 +141,7 @@ pub async fn run(
     updater: &mut dyn Updater,
 ) -> Result<UpdateOutcome, Status> {
     let n_warnings = write.warnings.len();
-    let mut retry = RetryLoop::begin(write.target).await?;
+    let mut retry = RetryLoop::begin(write.resolved).await?;
     loop {
         write.warnings.truncate(n_warnings);
         let outcome = match retry.entry.clone() {
@@ -157,43 +158,46 @@ async fn create_on_update(
     write: &mut WriteContext<'_>,
     updater: &mut dyn Updater,
 ) -> Result<Attempt<UpdateOutcome>, Status> {
-    let target = write.target;
-    let is_apply = matches!(write.author, Author::Applied) && target.sub == Subresource::Main;
+    let resolved = write.resolved;
+    let is_apply = matches!(write.author, Author::Applied) && resolved.sub == Subresource::Main;
     if !updater.may_create() || !(is_apply || write.allows_create_on_update()) {
-        return Err(Status::not_found(target.about()));
+        return Err(Status::not_found(resolved.subject()));
     }
     let mut object = updater.apply(None, write.warnings).await?;
     if !object.uid().is_empty() {
-        let why = format!(
+        let reason = format!(
             "Precondition failed: UID in precondition: {}, UID in object meta: ",
             object.uid()
         );
-        return Err(Status::conflict(target.about(), why));
+        return Err(Status::conflict(resolved.subject(), reason));
     }
     let attributes = AuthzAttributes {
-        user: target.user,
-        cluster: Some(target.scope),
+        user: resolved.user,
+        cluster: Some(resolved.scope),
         verb: "create",
-        group: &target.info.gr.group,
-        version: &target.version.name,
-        resource: &target.info.gr.resource,
+        group: &resolved.info.gr.group,
+        version: &resolved.version.name,
+        resource: &resolved.info.gr.resource,
         subresource: "",
-        namespace: target.namespace,
-        name: target.name,
+        namespace: resolved.namespace,
+        name: resolved.name,
         path: None,
         deep: false,
     };
-    let verdict = target.surface.authorizer.authorize(&attributes).await;
+    let verdict = resolved.surface.authorizer.authorize(&attributes).await;
     if !verdict.allowed() {
         return Err(authorize::forbidden(&attributes, &verdict));
     }
     object.remove_at(&["metadata", "resourceVersion"]);
     match create::run(write, object).await {
-        Ok(stored) => Ok(Attempt::Written(UpdateOutcome { stored, created: true })),
+        Ok(stored) => Ok(Attempt::Written(UpdateOutcome { object: stored, created: true })),
         Err(status) if status.reason == fp_object::status::Reason::AlreadyExists => {
-            let found =
-                target.surface.backend.get(target.info, &target.key(), Freshness::Newest).await;
-            Ok(Attempt::Conflict(found.map_err(|e| from_registry(&e, target.about()))?))
+            let found = resolved
+                .surface
+                .backend
+                .get(resolved.info, &resolved.key(), Freshness::Newest)
+                .await;
+            Ok(Attempt::Conflict(found.map_err(|e| from_registry(&e, resolved.subject()))?))
         }
         Err(status) => Err(status),
     }
@@ -204,22 +208,22 @@ async fn update_existing(
     updater: &mut dyn Updater,
     entry: Arc<Entry>,
 ) -> Result<Attempt<UpdateOutcome>, Status> {
-    let target = write.target;
+    let resolved = write.resolved;
     let revision = entry.revision.to_string();
     if updater.expected_revision().is_some_and(|expected| expected != revision) {
-        return Err(revision_error(target, updater.expected_revision().unwrap_or("")));
+        return Err(revision_error(resolved, updater.expected_revision().unwrap_or("")));
     }
-    let old = target.object(&entry).await?;
+    let old = resolved.object(&entry).await?;
     let mut object = updater.apply(Some(&old), write.warnings).await?;
     write.ensure_namespace(&mut object)?;
-    check_name(&object, target.name)?;
-    check_uid(target.about(), &object, &old)?;
+    check_name(&object, resolved.name)?;
+    check_uid(resolved.subject(), &object, &old)?;
     keep_server_fields(&mut object, &old);
-    fields::record_update(target, &write.author, Some(&old), &mut object).await;
+    fields::record_update(resolved, &write.author, Some(&old), &mut object).await;
 
-    let surface = target.surface;
+    let surface = resolved.surface;
     {
-        let attributes = write.attributes(Operation::Update, target.name, Some(&old));
+        let attributes = write.attributes(Operation::Update, resolved.name, Some(&old));
         surface.admission.mutate(&attributes, &mut object).await?;
     }
     dedup_owners(&mut object, write.warnings);
@@ -228,34 +232,34 @@ async fn update_existing(
 
     before_update(write, &mut object, &old);
     fields::preserve_timestamps(&mut object, &old);
-    let validation = crd::validate_on_pool(target, &mut object, Some(&old)).await?;
+    let validation = crd::validate_on_pool(resolved, &mut object, Some(&old)).await?;
     let errors = write.validate_update(&object, &old, validation.errors);
-    write.check_errors(&object, target.name, &errors)?;
+    write.check_errors(&object, resolved.name, &errors)?;
     write.add_warnings(&object, Some(&old), validation.warnings);
     {
-        let attributes = write.attributes(Operation::Update, target.name, Some(&old));
+        let attributes = write.attributes(Operation::Update, resolved.name, Some(&old));
         surface.admission.validate(&attributes, Some(&object)).await?;
     }
 
-    if should_delete_during_update(target, &object, &old) {
+    if should_delete_during_update(resolved, &object, &old) {
         return remove(write, object, &entry).await;
     }
     if object == old && is_storage_current(write, &entry, &old) {
         return Ok(Attempt::NotWritten(UpdateOutcome {
-            stored: ResultObject::Entry(entry),
+            object: ResultObject::Entry(entry),
             created: false,
         }));
     }
     if write.dry_run {
         return Ok(Attempt::NotWritten(UpdateOutcome {
-            stored: ResultObject::Object(object),
+            object: ResultObject::Object(object),
             created: false,
         }));
     }
     let mut object = write.to_storage(object).await?;
-    let key = target.key();
+    let key = resolved.key();
     let store = async |object: &Object| {
-        surface.backend.update(target.info, &key, entry.revision, object, write.guards).await
+        surface.backend.update(resolved.info, &key, entry.revision, object, write.guards).await
     };
     let mut stored = store(&object).await;
     if matches!(stored, Err(Error::TooLarge { .. })) && write.drop_managed_fields(&mut object) {
@@ -263,37 +267,38 @@ async fn update_existing(
     }
     match stored {
         Ok(entry) => Ok(Attempt::Written(UpdateOutcome {
-            stored: ResultObject::Entry(entry),
+            object: ResultObject::Entry(entry),
             created: false,
         })),
         // If the body specifies a resourceVersion, the next attempt rejects it.
         Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
         Err(Error::NotFound) => Ok(Attempt::Conflict(None)),
-        Err(error) => Err(from_registry(&error, target.about())),
+        Err(error) => Err(from_registry(&error, resolved.subject())),
     }
 }
 
 /// Returns false if rewriting the unchanged object would change the stored bytes, because they
 /// predate the current schema or storage version.
 fn is_storage_current(write: &WriteContext<'_>, entry: &Entry, old: &Object) -> bool {
-    let info = write.target.info;
-    let stored = info.storage_version();
+    let info = write.resolved.info;
+    let storage_version = info.storage_version();
     if info.strategy.is_some() || entry.is_clean(info.content_hash) {
         return true;
     }
-    let has_storage_schema = stored.schema.is_some() && write.target.version.name == stored.name;
+    let has_storage_schema =
+        storage_version.schema.is_some() && write.resolved.version.name == storage_version.name;
     view::is_in_storage_version(info, entry) && (!has_storage_schema || entry.object() == *old)
 }
 
-fn check_uid(about: StatusSubject<'_>, object: &Object, old: &Object) -> Result<(), Status> {
+fn check_uid(subject: StatusSubject<'_>, object: &Object, old: &Object) -> Result<(), Status> {
     let (requested, actual) = (object.uid(), old.uid());
     if requested.is_empty() || requested == actual {
         return Ok(());
     }
-    let why = format!(
+    let reason = format!(
         "Precondition failed: UID in precondition: {requested}, UID in object meta: {actual}"
     );
-    Err(Status::conflict(about, why))
+    Err(Status::conflict(subject, reason))
 }
 
 /// Removes `selfLink` and restores the cluster annotation, which clients cannot change.
@@ -307,28 +312,28 @@ fn keep_server_fields(object: &mut Object, old: &Object) {
 
 /// Checks the new object's resourceVersion against the current one.
 fn check_revision(write: &WriteContext<'_>, object: &Object, current: &str) -> Result<(), Status> {
-    let target = write.target;
+    let resolved = write.resolved;
     match object.resource_version() {
         "" | "0" if write.allows_unconditional_update() => Ok(()),
         "" | "0" => {
             let detail = "must be specified for an update";
             let error = FieldError::invalid("metadata.resourceVersion", 0, detail);
-            let gr = &target.info.gr;
-            Err(Status::invalid(&gr.group, &gr.resource, target.name, &[error]))
+            let gr = &resolved.info.gr;
+            Err(Status::invalid(&gr.group, &gr.resource, resolved.name, &[error]))
         }
         requested if requested == current => Ok(()),
-        requested => Err(revision_error(target, requested)),
+        requested => Err(revision_error(resolved, requested)),
     }
 }
 
 /// Returns a 409 for a stale resourceVersion, or a 422 for a malformed one.
-fn revision_error(target: ResolvedRequest<'_>, requested: &str) -> Status {
+fn revision_error(resolved: ResolvedRequest<'_>, requested: &str) -> Status {
     if requested.parse::<u64>().is_ok() {
-        return Status::conflict(target.about(), OPTIMISTIC_LOCK);
+        return Status::conflict(resolved.subject(), OPTIMISTIC_LOCK);
     }
-    let why = format!("strconv.ParseUint: parsing {}: invalid syntax", fp_go::quote(requested));
-    let error = FieldError::invalid("metadata.resourceVersion", requested, why);
-    Status::invalid(&target.info.gr.group, &target.info.kind, target.name, &[error])
+    let reason = format!("strconv.ParseUint: parsing {}: invalid syntax", fp_go::quote(requested));
+    let error = FieldError::invalid("metadata.resourceVersion", requested, reason);
+    Status::invalid(&resolved.info.gr.group, &resolved.info.kind, resolved.name, &[error])
 }
 
 /// Runs the part of `rest.BeforeUpdate` that precedes validation.
@@ -367,13 +372,13 @@ fn before_update(write: &WriteContext<'_>, object: &mut Object, old: &Object) {
 /// Returns whether the update removes the last finalizer from a terminating object
 /// (`ShouldDeleteDuringUpdate`). For a namespace, `spec.finalizers` must be empty too.
 pub fn should_delete_during_update(
-    target: ResolvedRequest<'_>,
+    resolved: ResolvedRequest<'_>,
     object: &Object,
     old: &Object,
 ) -> bool {
     let grace =
         old.at(&["metadata", "deletionGracePeriodSeconds"]).and_then(Value::as_i64).unwrap_or(0);
-    let is_blocked = is_namespace(target.info) && has_spec_finalizers(object);
+    let is_blocked = is_namespace(resolved.info) && has_spec_finalizers(object);
     old.is_deleting() && grace == 0 && object.finalizers().is_empty() && !is_blocked
 }
 
@@ -382,16 +387,16 @@ async fn remove(
     object: Object,
     entry: &Entry,
 ) -> Result<Attempt<UpdateOutcome>, Status> {
-    let target = write.target;
-    let outcome = UpdateOutcome { stored: ResultObject::Object(object), created: false };
+    let resolved = write.resolved;
+    let outcome = UpdateOutcome { object: ResultObject::Object(object), created: false };
     if write.dry_run {
         return Ok(Attempt::NotWritten(outcome));
     }
-    let key = target.key();
-    match target.surface.backend.delete(target.info, &key, entry.revision, write.guards).await {
+    let key = resolved.key();
+    match resolved.surface.backend.delete(resolved.info, &key, entry.revision, write.guards).await {
         Ok(_) | Err(Error::NotFound | Error::Conflict(None)) => Ok(Attempt::Written(outcome)),
         Err(Error::Conflict(current)) => Ok(Attempt::Conflict(current)),
-        Err(error) => Err(from_registry(&error, target.about())),
+        Err(error) => Err(from_registry(&error, resolved.subject())),
     }
 }
 

@@ -105,6 +105,8 @@ async fn rejects_write_from_stale_epoch() {
         .expect("merge");
     let error =
         leader.create(&root, &gvr, configmap("b")).await.expect_err("the epoch has changed");
-    expect![[r#"Operation cannot be fulfilled on configmaps "b": the writer's epoch is over"#]]
-        .assert_eq(&error.message);
+    expect![[
+        r#"Operation cannot be fulfilled on configmaps "b": this server is no longer the leader"#
+    ]]
+    .assert_eq(&error.message);
 }

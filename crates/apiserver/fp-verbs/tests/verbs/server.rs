@@ -186,9 +186,9 @@ impl Plugin for TestPlugin {
         match held {
             Some(_) => {
                 let gr = &write.info.gr;
-                let about =
+                let subject =
                     StatusSubject { group: &gr.group, resource: &gr.resource, name: write.name };
-                Err(Status::forbidden(about, "it is held"))
+                Err(Status::forbidden(subject, "it is held"))
             }
             None => Ok(()),
         }

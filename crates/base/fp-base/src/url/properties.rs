@@ -89,13 +89,13 @@ fn canonical(target: &RequestUrl) -> String {
 /// Percent-encodes one byte of the path. Returns `None` if that would change the URL's meaning.
 fn escape_one(target: &str, at: usize) -> Option<String> {
     let path = target.split('?').next().unwrap_or("");
-    let at = at % path.len().max(1);
-    let byte = *path.as_bytes().get(at)?;
-    let within_escape = byte == b'%' || path.bytes().take(at).rev().take(2).any(|b| b == b'%');
+    let offset = at % path.len().max(1);
+    let byte = *path.as_bytes().get(offset)?;
+    let within_escape = byte == b'%' || path.bytes().take(offset).rev().take(2).any(|b| b == b'%');
     if byte == b'/' || within_escape || !byte.is_ascii() {
         return None;
     }
-    Some(format!("{}%{byte:02x}{}", &target[..at], &target[at + 1..]))
+    Some(format!("{}%{byte:02x}{}", &target[..offset], &target[offset + 1..]))
 }
 
 proptest! {

@@ -15,7 +15,7 @@ pub struct Network {
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("is not a network such as 10.0.0.0/8 or fd00::/8")]
+#[error("must be a network such as 10.0.0.0/8 or fd00::/8")]
 pub struct ParseNetworkError;
 
 impl Network {

@@ -82,8 +82,8 @@ async fn connect(host: &str, port: u16, allowed: Option<&[Network]>) -> io::Resu
     let mut last_error = None;
     for address in addresses.take(ADDRESSES_MAX) {
         if allowed.is_some_and(|allowed| !is_allowed(address.ip(), allowed)) {
-            let why = format!("dial tcp {address}: this address may not be called");
-            last_error = Some(io::Error::new(ErrorKind::PermissionDenied, why));
+            let reason = format!("dial tcp {address}: this address may not be called");
+            last_error = Some(io::Error::new(ErrorKind::PermissionDenied, reason));
             continue;
         }
         match with_timeout("connect", TcpStream::connect(address)).await {

@@ -128,9 +128,9 @@ fn parse_bundle(pem: &[u8]) -> Result<ParsedBundle, String> {
 fn system_roots() -> Arc<RootCertStore> {
     static SYSTEM: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let read = || {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        Arc::new(roots)
+        let pem = fp_base::SYSTEM_CA_FILES.iter().find_map(|file| std::fs::read(file).ok());
+        let parsed = pem.and_then(|pem| parse_bundle(&pem).ok());
+        Arc::new(parsed.map_or_else(RootCertStore::empty, |(roots, _)| roots))
     };
     SYSTEM.get_or_init(read).clone()
 }

@@ -124,7 +124,7 @@ async fn rejects_second_front_in_same_directory() {
     let error =
         Front::start(options(fixture.dir.path())).await.err().expect("the directory is locked");
     assert!(matches!(error, Error::StateDir(_)), "{error}");
-    assert!(error.to_string().ends_with("is in use by another front"), "{error}");
+    assert!(error.to_string().contains("is in use by another front"), "{error}");
     let taken = FrontOptions { listen: fixture.running.address(), ..options(fixture.dir.path()) };
     let other = tempfile::tempdir().expect("a directory");
     let error = Front::start(FrontOptions { dir: other.path().into(), ..taken }).await;

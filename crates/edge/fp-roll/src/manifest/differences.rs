@@ -83,11 +83,13 @@ fn compare<T: PartialEq + fmt::Display>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{Codec, FORMAT, Program, VERSION};
+    use crate::manifest::{FORMAT, Program, StorageFormat, VERSION};
 
     fn manifest() -> Manifest {
-        let codec =
-            |version: &str, codec: &str| Codec { version: version.into(), codec: codec.into() };
+        let codec = |version: &str, codec: &str| StorageFormat {
+            version: version.into(),
+            codec: codec.into(),
+        };
         Manifest {
             format: FORMAT.into(),
             version: VERSION,
@@ -132,7 +134,7 @@ mod tests {
             let workspaces = new.resources.get_mut("workspaces.tenancy.kcp.io");
             workspaces.expect("the resource exists").version = "v1beta1".into();
             new.resources.get_mut("configmaps").expect("the resource exists").codec = "json".into();
-            let extra = Codec { version: "v1".into(), codec: "json".into() };
+            let extra = StorageFormat { version: "v1".into(), codec: "json".into() };
             new.resources.insert("partitions.topology.kcp.io".into(), extra);
             new.schemas.clear();
             new.schemas.insert("v0-b.workspaces.tenancy.kcp.io".into(), "sha256:cc".into());

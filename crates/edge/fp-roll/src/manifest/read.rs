@@ -58,15 +58,15 @@ pub fn parse(text: &[u8]) -> Result<Manifest, Error> {
     }
     let manifest: Manifest = serde_json::from_slice(text).map_err(invalid)?;
     match manifest.schemas.values().chain(manifest.objects.values()).find(|hash| !is_hash(hash)) {
-        Some(other) => Err(Error::Hash(excerpt(other))),
+        Some(invalid_hash) => Err(Error::Hash(excerpt(invalid_hash))),
         None => Ok(manifest),
     }
 }
 
 fn is_hash(text: &str) -> bool {
-    let is_digit = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    let is_lower_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     text.strip_prefix(HASH_PREFIX)
-        .is_some_and(|d| d.len() == HASH_DIGITS && d.bytes().all(is_digit))
+        .is_some_and(|d| d.len() == HASH_DIGITS && d.bytes().all(is_lower_hex))
 }
 
 pub(super) fn excerpt(text: &str) -> String {

@@ -73,11 +73,11 @@ impl StoreSnapshot {
         })
     }
 
-    pub async fn usage(&self, n_segments: usize) -> Result<Usage> {
+    pub async fn usage(&self, prefix_depth: usize) -> Result<Usage> {
         Ok(match self {
-            Self::Sqlite(store) => store.usage(n_segments)?,
-            Self::Postgres(store) => store.usage(n_segments).await?,
-            Self::Etcd(store) => store.usage(n_segments).await?,
+            Self::Sqlite(store) => store.usage(prefix_depth)?,
+            Self::Postgres(store) => store.usage(prefix_depth).await?,
+            Self::Etcd(store) => store.usage(prefix_depth).await?,
         })
     }
 

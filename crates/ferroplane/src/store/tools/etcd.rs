@@ -57,8 +57,8 @@ impl EtcdSnapshot {
 
     /// Computes usage statistics. etcd does not report how many versions it keeps, so each key
     /// counts as one row.
-    pub async fn usage(&self, n_segments: usize) -> Result<Usage> {
-        let mut tally = Tally::new(n_segments);
+    pub async fn usage(&self, prefix_depth: usize) -> Result<Usage> {
+        let mut tally = Tally::new(prefix_depth);
         let (mut after, mut n_rows) = (String::new(), 0);
         loop {
             let page = self.page("", &after).await?;

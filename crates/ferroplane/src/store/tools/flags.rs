@@ -54,7 +54,7 @@ fn command(name: &'static str, about: &'static str) -> Command {
         .about(about)
         .arg(text(
             "endpoint",
-            "The store: sqlite://<file>, postgres://... or https://<etcd> [default: sqlite://./db/state.db] [KINE_ENDPOINT]",
+            "The store: sqlite://<file>, postgres://... or, except for restore and verify, https://<etcd> [default: sqlite://./db/state.db] [KINE_ENDPOINT]",
         ))
         .arg(text("ca-file", "The CA bundle for verifying the PostgreSQL or etcd server [KINE_CA_FILE]"))
         .arg(text("cert-file", "The client certificate for the server [KINE_CERT_FILE]"))

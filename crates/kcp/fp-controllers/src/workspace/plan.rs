@@ -2,7 +2,7 @@
 //! updates the phase and handles deletion.
 //!
 //! Follows kcp's `pkg/reconciler/tenancy/workspace`. kcp performs one write per reconcile. Here, a
-//! reconcile performs all pending writes, in the same order.
+//! reconcile performs every write that is already possible, in the same order.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ use crate::action::{self, Action, Plan};
 use crate::context::{CollectionRef, cluster_scoped, gvr};
 use crate::logical_cluster::plan::{trim_owner, with_initial_state};
 
-/// A Workspace older than this is reported as disappeared if its LogicalCluster is missing.
+/// An initializing Workspace older than this is reported as disappeared if its LogicalCluster is
+/// missing.
 const DISAPPEARED_AFTER_SECS: i64 = 60;
 
 /// Returns whether a LogicalCluster belongs to the Workspace in `parent`. No other Workspace may
@@ -42,13 +43,13 @@ pub fn plan(s: &WorkspaceSnapshot<'_>) -> Plan {
         return Plan::none();
     }
     let mut new = s.workspace.clone();
-    let (mut plan, mut child) = (Plan::none(), None);
+    let (mut plan, mut create_cluster) = (Plan::none(), None);
     if s.workspace.is_deleting() {
         plan = finalize(s, &mut new, plan);
     } else {
-        child = schedule(s, &spec, &mut new);
+        create_cluster = schedule(s, &spec, &mut new);
     }
-    if child.is_none() {
+    if create_cluster.is_none() {
         plan = advance_phase(s, &mut new, plan);
     }
     update_metadata(s, &mut new);
@@ -56,11 +57,11 @@ pub fn plan(s: &WorkspaceSnapshot<'_>) -> Plan {
     let update = action::update(target, s.workspace, new);
     // Record the cluster name in the Workspace before creating the cluster.
     plan.then(update.into_iter().collect())
-        .then(child.into_iter().collect())
+        .then(create_cluster.into_iter().collect())
         .then(repair::repair(s).into_iter().collect())
 }
 
-/// Updates the label and annotations that are derived from other fields.
+/// Defaults `status.phase`, and updates the derived label and annotations.
 fn update_metadata(s: &WorkspaceSnapshot<'_>, new: &mut Object) {
     let phase = Phase::of(new);
     new.set_label(names::PHASE_LABEL, phase.as_str());
@@ -96,7 +97,7 @@ fn schedule(s: &WorkspaceSnapshot<'_>, spec: &WorkspaceSpec, new: &mut Object) -
         }
         (None, _) => &s.candidates[s.shard_choice % s.candidates.len()],
     };
-    if s.is_taken && !spec.cluster.is_empty() {
+    if s.is_cluster_taken && !spec.cluster.is_empty() {
         set_unschedulable(
             s,
             new,
@@ -131,8 +132,8 @@ enum Placement {
     Create(Action),
 }
 
-/// Finds or creates the LogicalCluster. `spec.cluster` is set only after it has left its first
-/// phase, because clients use the cluster as soon as they see its name.
+/// Finds or creates the LogicalCluster. `spec.cluster` is set only after the LogicalCluster has
+/// left `Scheduling`, because clients use the cluster as soon as they see its name.
 fn assign_cluster(s: &WorkspaceSnapshot<'_>, chosen: &ShardView, new: &mut Object) -> Placement {
     let cluster = reserve(s, chosen, new);
     let workspace_type = match &s.workspace_type {
@@ -169,7 +170,7 @@ fn reserve(s: &WorkspaceSnapshot<'_>, chosen: &ShardView, new: &mut Object) -> C
     // this Workspace already owns the cluster, only accept a name that a server could have
     // generated.
     let is_reusable = |name: &ClusterName| {
-        s.child.is_some() || (!s.is_taken && hash::is_random_cluster_name(name))
+        s.child.is_some() || (!s.is_cluster_taken && hash::is_random_cluster_name(name))
     };
     if let Some(name) = api::assigned_cluster(s.workspace).filter(is_reusable) {
         return name;
@@ -230,8 +231,10 @@ fn advance_phase(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Pla
     match phase {
         Phase::Initializing if !s.workspace.is_deleting() => return initialize(s, new, plan),
         Phase::Unavailable if s.child.is_some() => {
-            let gone = conditions::get(new, condition::WORKSPACE_INITIALIZED);
-            if gone.is_some_and(|c| c.status == "False" && c.reason == "WorkspaceDisappeared") {
+            let initialized = conditions::get(new, condition::WORKSPACE_INITIALIZED);
+            if initialized
+                .is_some_and(|c| c.status == "False" && c.reason == "WorkspaceDisappeared")
+            {
                 conditions::set(new, s.now, Condition::new_true(condition::WORKSPACE_INITIALIZED));
             }
         }
@@ -244,7 +247,7 @@ fn advance_phase(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Pla
     plan
 }
 
-fn copy_list(from: Option<&Object>, key: &str, to: &mut Object) -> Vec<String> {
+fn copy_status_list(from: Option<&Object>, key: &str, to: &mut Object) -> Vec<String> {
     let list = from.and_then(|o| o.at(&["status", key])).cloned().unwrap_or_default();
     let items = list
         .as_array()
@@ -279,7 +282,7 @@ fn initialize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
         update_availability(new);
         return plan;
     };
-    copy_list(Some(child), "terminators", new);
+    copy_status_list(Some(child), "terminators", new);
     let waiting = |message: String| {
         Condition::new_false(condition::WORKSPACE_INITIALIZED, "InitializerExists", "Info", message)
     };
@@ -287,7 +290,7 @@ fn initialize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
         conditions::set(new, s.now, waiting("LogicalCluster is not initializing yet".into()));
         return plan;
     }
-    let remaining = copy_list(Some(child), "initializers", new);
+    let remaining = copy_status_list(Some(child), "initializers", new);
     if !remaining.is_empty() {
         conditions::set(
             new,
@@ -306,7 +309,7 @@ fn terminate(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
         conditions::set(new, s.now, Condition::new_true(condition::WORKSPACE_CONTENT_DELETED));
         return plan;
     };
-    let remaining = copy_list(Some(child), "terminators", new);
+    let remaining = copy_status_list(Some(child), "terminators", new);
     let phase = if remaining.is_empty() { Phase::Deleting } else { Phase::Terminating };
     new.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
     if let Some(condition) = conditions::get(child, condition::WORKSPACE_CONTENT_DELETED) {
@@ -329,7 +332,8 @@ fn update_availability(object: &mut Object) {
     object.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
 }
 
-/// Deletes the LogicalCluster, and removes the Workspace's finalizer once it is gone.
+/// Waits until no other finalizer remains. Then deletes the LogicalCluster, and removes the
+/// Workspace's finalizer once it is gone.
 fn finalize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     let finalizers = s.workspace.finalizers();
     if finalizers.len() > 1 || !finalizers.contains(&names::WORKSPACE_FINALIZER) {

@@ -42,7 +42,7 @@ pub fn repair(s: &WorkspaceSnapshot<'_>) -> Option<Action> {
 pub fn tampering_warnings(s: &WorkspaceSnapshot<'_>) -> Vec<String> {
     let Some(cluster) = api::assigned_cluster(s.workspace) else { return Vec::new() };
     let mut out = Vec::new();
-    if s.is_taken && s.workspace.text(&["spec", "cluster"]).is_some_and(|c| !c.is_empty()) {
+    if s.is_cluster_taken && s.workspace.text(&["spec", "cluster"]).is_some_and(|c| !c.is_empty()) {
         out.push(format!("the workspace refers to the cluster {cluster}, which it does not own"));
     }
     if s.child.is_some() && !hash::is_random_cluster_name(&cluster) {

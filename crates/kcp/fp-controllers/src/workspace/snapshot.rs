@@ -30,7 +30,7 @@ pub struct WorkspaceSnapshot<'a> {
     /// The LogicalCluster that belongs to the Workspace, if it exists.
     pub child: Option<&'a Object>,
     /// Whether the cluster assigned to the Workspace has a different owner.
-    pub is_taken: bool,
+    pub is_cluster_taken: bool,
     /// The schedulable shards that match the Workspace's location selector.
     pub candidates: &'a [ShardView],
     /// The shard that was chosen, if it exists.

@@ -14,7 +14,7 @@ use crate::clusters::Clusters;
 use crate::directory::Paths;
 use crate::named::NamedIndex;
 use crate::names::group;
-use crate::resolver::Tiers;
+use crate::resolver::ShardResolver;
 use crate::workspacetype::WorkspaceType;
 
 /// Finds a WorkspaceType by path (or cluster name) and name.
@@ -30,7 +30,7 @@ pub struct PluginContext {
     /// APIExports, in the segment `customresources`.
     pub exports: Arc<NamedIndex<ApiExportSpec>>,
     pub rbac: Arc<Rbac>,
-    pub tiers: Arc<Tiers>,
+    pub resolver: Arc<ShardResolver>,
     pub namespace: ReadNamespace,
     /// The full authorizer chain, including the `system:masters` check.
     pub authorizer: Arc<dyn Authorizer>,

@@ -21,8 +21,8 @@ impl Plugin for ApiExportEndpointSlice {
         "apis.kcp.io/APIExportEndpointSlice"
     }
 
-    /// Records an export from another workspace in a label, because its path may later resolve to a
-    /// different cluster.
+    /// Labels the slice with its export, because the export's path may later resolve to another
+    /// cluster. Exports in this cluster or `root` need no label.
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
         if !attributes.is(group::APIS, "apiexportendpointslices")
             || attributes.operation == Operation::Delete
@@ -62,7 +62,7 @@ impl Plugin for ApiExportEndpointSlice {
         let (path, name) = (text("path"), text("name"));
         let is_allowed = match self.0.export_cluster(attributes.cluster, path) {
             Some(cluster) => {
-                // As in kcp, an export that is referenced by path must exist.
+                // As in kcp, an export that is referenced by a path other than `root` must exist.
                 let exists =
                     || self.0.exports.get(&Segment::CustomResources, &cluster, name).is_some();
                 (matches!(path, "" | "root") || exists())

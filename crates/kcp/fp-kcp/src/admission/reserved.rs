@@ -13,7 +13,7 @@ use fp_object::status::Status;
 
 use super::errors::forbidden;
 use crate::names::{group, system};
-use crate::resolver::Tiers;
+use crate::resolver::ShardResolver;
 
 fn is_crd(attributes: &Attributes<'_>) -> bool {
     attributes.is(group::APIEXTENSIONS, "customresourcedefinitions")
@@ -88,7 +88,7 @@ impl Plugin for CrdGroups {
 
 /// Rejects a CRD whose resource is already bound. The binding would shadow the CRD, so new objects
 /// would be stored with the API provider.
-pub struct BoundResources(pub Arc<Tiers>);
+pub struct BoundResources(pub Arc<ShardResolver>);
 
 #[async_trait]
 impl Plugin for BoundResources {

@@ -37,7 +37,7 @@ impl Fixture {
             types: indexes.type_lookup(),
             exports: indexes.exports.clone(),
             rbac: indexes.rbac.clone(),
-            tiers: indexes.tiers.clone(),
+            resolver: indexes.resolver.clone(),
             namespace: Arc::new(|_, name| {
                 let found = match name.as_str() {
                     "default" => NamespaceState::Active,

@@ -30,23 +30,25 @@ fn builtin(gr: &str) -> Arc<ResourceInfo> {
     Arc::new(info.unwrap())
 }
 
-fn tiers() -> Tiers {
-    Tiers::new(["configmaps", "secrets", "roles.rbac.authorization.k8s.io"].map(builtin).to_vec())
+fn resolver() -> ShardResolver {
+    ShardResolver::new(
+        ["configmaps", "secrets", "roles.rbac.authorization.k8s.io"].map(builtin).to_vec(),
+    )
 }
 
-fn crd(tiers: &Tiers, cluster_name: &str, name: &str, gr: &str, established: bool) {
+fn crd(resolver: &ShardResolver, cluster_name: &str, name: &str, gr: &str, established: bool) {
     let object = json!({
         "metadata": {"name": name},
         "spec": definition(gr),
         "status": {"conditions": [{"type": "Established", "status": if established { "True" } else { "False" }}]},
     });
     let key = key(cluster_name, "", name);
-    tiers.apply_crd(&key, Some(&entry(&key, object)));
+    resolver.apply_crd(&key, Some(&entry(&key, object)));
 }
 
 /// Adds a binding. Each resource is given as `(resource.group, uid, identity)`.
 fn binding(
-    tiers: &Tiers,
+    resolver: &ShardResolver,
     cluster_name: &str,
     name: &str,
     deleting: bool,
@@ -67,18 +69,18 @@ fn binding(
         object["metadata"]["deletionTimestamp"] = "2026-01-02T03:04:05Z".into();
     }
     let key = key(cluster_name, "", name);
-    tiers.apply_binding(&key, Some(&entry(&key, object)));
+    resolver.apply_binding(&key, Some(&entry(&key, object)));
 }
 
 fn scope(name: &str) -> ClusterScope {
     if name == "*" { ClusterScope::All } else { ClusterScope::One(cluster(name)) }
 }
 
-fn resolve(tiers: &Tiers, cluster_name: &str, requested: &str, partial: bool) -> String {
+fn resolve(resolver: &ShardResolver, cluster_name: &str, requested: &str, partial: bool) -> String {
     let (gr, identity) =
         requested.split_once(':').map_or((requested, None), |(gr, identity)| (gr, Some(identity)));
     let (resource, group) = gr.split_once('.').unwrap_or((gr, ""));
-    match tiers.resolve(&scope(cluster_name), group, resource, identity, partial) {
+    match resolver.resolve(&scope(cluster_name), group, resource, identity, partial) {
         Resolution::Unknown => "unknown".into(),
         Resolution::Unavailable(message) => message,
         Resolution::Found(info) => {
@@ -97,40 +99,51 @@ fn resolve(tiers: &Tiers, cluster_name: &str, requested: &str, partial: bool) ->
     }
 }
 
-fn view(tiers: &Tiers, name: &str) -> Arc<ResourceView> {
-    let state = tiers.state.read();
+fn view(resolver: &ShardResolver, name: &str) -> Arc<ResourceView> {
+    let state = resolver.state.read();
     state.view(state.clusters.get(&cluster(name)))
 }
 
-fn served(tiers: &Tiers, cluster_name: &str) -> String {
-    tiers.list(&scope(cluster_name)).iter().map(|i| i.gr.to_string()).collect::<Vec<_>>().join(" ")
+fn served(resolver: &ShardResolver, cluster_name: &str) -> String {
+    resolver
+        .list(&scope(cluster_name))
+        .iter()
+        .map(|i| i.gr.to_string())
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 #[test]
 fn tiers_in_order() {
-    let tiers = tiers();
+    let resolver = resolver();
     crd(
-        &tiers,
+        &resolver,
         "system:system-crds",
         "logicalclusters.core.kcp.io",
         "logicalclusters.core.kcp.io",
         true,
     );
-    crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
-    crd(&tiers, "system:bound-crds", "uid2", "configmaps", true);
+    crd(&resolver, "system:bound-crds", "uid1", "gadgets.example.dev", true);
+    crd(&resolver, "system:bound-crds", "uid2", "configmaps", true);
     binding(
-        &tiers,
+        &resolver,
         "one",
         "b",
         false,
         &[("gadgets.example.dev", "uid1", IDENTITY), ("toys.example.dev", "uid9", IDENTITY)],
     );
-    crd(&tiers, "one", "gadgets.example.dev", "gadgets.example.dev", true);
-    crd(&tiers, "one", "shirts.example.dev", "shirts.example.dev", true);
-    crd(&tiers, "one", "slow.example.dev", "slow.example.dev", false);
-    crd(&tiers, "one", "broken.example.dev", "broken.example.dev", true);
-    crd(&tiers, "one", "roles.rbac.authorization.k8s.io", "roles.rbac.authorization.k8s.io", true);
-    binding(&tiers, "two", "core", false, &[("configmaps", "uid2", OTHER)]);
+    crd(&resolver, "one", "gadgets.example.dev", "gadgets.example.dev", true);
+    crd(&resolver, "one", "shirts.example.dev", "shirts.example.dev", true);
+    crd(&resolver, "one", "slow.example.dev", "slow.example.dev", false);
+    crd(&resolver, "one", "broken.example.dev", "broken.example.dev", true);
+    crd(
+        &resolver,
+        "one",
+        "roles.rbac.authorization.k8s.io",
+        "roles.rbac.authorization.k8s.io",
+        true,
+    );
+    binding(&resolver, "two", "core", false, &[("configmaps", "uid2", OTHER)]);
     for (cluster_name, requested, want) in [
         ("one", "logicalclusters.core.kcp.io", "system"),
         ("*", "logicalclusters.core.kcp.io", "system"),
@@ -147,32 +160,32 @@ fn tiers_in_order() {
         ("*", "gadgets.example.dev", "unknown"),
     ] {
         assert_eq!(
-            resolve(&tiers, cluster_name, requested, false),
+            resolve(&resolver, cluster_name, requested, false),
             want,
             "{cluster_name} {requested}"
         );
     }
     assert_eq!(
-        served(&tiers, "one"),
+        served(&resolver, "one"),
         "configmaps secrets roles.rbac.authorization.k8s.io logicalclusters.core.kcp.io gadgets.example.dev shirts.example.dev"
     );
     assert_eq!(
-        served(&tiers, "two"),
+        served(&resolver, "two"),
         "configmaps secrets roles.rbac.authorization.k8s.io logicalclusters.core.kcp.io"
     );
     assert_eq!(
-        served(&tiers, "*"),
+        served(&resolver, "*"),
         "configmaps secrets roles.rbac.authorization.k8s.io logicalclusters.core.kcp.io"
     );
-    assert!(served(&tiers, "system:bound-crds").ends_with("gadgets.example.dev"));
+    assert!(served(&resolver, "system:bound-crds").ends_with("gadgets.example.dev"));
 }
 
 #[test]
 fn identities_and_partial() {
-    let tiers = tiers();
-    crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
-    crd(&tiers, "three", "shirts.example.dev", "shirts.example.dev", true);
-    binding(&tiers, "one", "b", false, &[("gadgets.example.dev", "uid1", IDENTITY)]);
+    let resolver = resolver();
+    crd(&resolver, "system:bound-crds", "uid1", "gadgets.example.dev", true);
+    crd(&resolver, "three", "shirts.example.dev", "shirts.example.dev", true);
+    binding(&resolver, "one", "b", false, &[("gadgets.example.dev", "uid1", IDENTITY)]);
     let requested = |identity: &str| format!("gadgets.example.dev:{identity}");
     for (cluster_name, requested, partial, want) in [
         ("*", requested(IDENTITY), false, "bound8b12"),
@@ -186,7 +199,7 @@ fn identities_and_partial() {
         ("*", "nothing.example.dev".into(), true, "unknown"),
     ] {
         assert_eq!(
-            resolve(&tiers, cluster_name, &requested, partial),
+            resolve(&resolver, cluster_name, &requested, partial),
             want,
             "{cluster_name} {requested}"
         );
@@ -195,27 +208,27 @@ fn identities_and_partial() {
 
 #[test]
 fn deletion() {
-    let tiers = tiers();
-    crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
+    let resolver = resolver();
+    crd(&resolver, "system:bound-crds", "uid1", "gadgets.example.dev", true);
     let resources = [("gadgets.example.dev", "uid1", IDENTITY)];
-    binding(&tiers, "one", "b", false, &resources);
-    let before = tiers.fingerprint(&scope("one"));
-    binding(&tiers, "one", "b", true, &resources);
-    assert_eq!(resolve(&tiers, "one", "gadgets.example.dev", false), "bound8b12 terminating");
-    assert_ne!(tiers.fingerprint(&scope("one")), before);
-    let info = tiers.list(&scope("one")).pop().unwrap();
+    binding(&resolver, "one", "b", false, &resources);
+    let before = resolver.fingerprint(&scope("one"));
+    binding(&resolver, "one", "b", true, &resources);
+    assert_eq!(resolve(&resolver, "one", "gadgets.example.dev", false), "bound8b12 terminating");
+    assert_ne!(resolver.fingerprint(&scope("one")), before);
+    let info = resolver.list(&scope("one")).pop().unwrap();
     assert!(!info.verbs.contains(&"create") && info.verbs.contains(&"get"));
     drop(info);
 
     let bound = key("system:bound-crds", "", "uid1");
-    tiers.apply_crd(&bound, None);
+    resolver.apply_crd(&bound, None);
     assert_eq!(
-        resolve(&tiers, "one", "gadgets.example.dev", false),
+        resolve(&resolver, "one", "gadgets.example.dev", false),
         "gadgets.example.dev is currently unavailable"
     );
-    tiers.apply_binding(&key("one", "", "b"), None);
-    assert_eq!(resolve(&tiers, "one", "gadgets.example.dev", false), "unknown");
-    let state = tiers.state.read();
+    resolver.apply_binding(&key("one", "", "b"), None);
+    assert_eq!(resolve(&resolver, "one", "gadgets.example.dev", false), "unknown");
+    let state = resolver.state.read();
     assert!(state.clusters.is_empty());
     assert_eq!(state.views.sizes(), (0, 0));
 }
@@ -223,41 +236,42 @@ fn deletion() {
 /// Workspaces with the same bindings share a single view.
 #[test]
 fn sharing() {
-    let tiers = tiers();
-    crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
+    let resolver = resolver();
+    crd(&resolver, "system:bound-crds", "uid1", "gadgets.example.dev", true);
     for name in ["one", "two", "three"] {
         binding(
-            &tiers,
+            &resolver,
             name,
             &format!("gadgets-{name}"),
             false,
             &[("gadgets.example.dev", "uid1", IDENTITY)],
         );
-        crd(&tiers, name, "shirts.example.dev", "shirts.example.dev", true);
+        crd(&resolver, name, "shirts.example.dev", "shirts.example.dev", true);
     }
-    assert!(Arc::ptr_eq(&view(&tiers, "one"), &view(&tiers, "three")));
-    assert_eq!(tiers.state.read().views.sizes(), (1, 1));
-    let before = tiers.fingerprint(&scope("two"));
-    crd(&tiers, "system:system-crds", "apiexports.apis.kcp.io", "apiexports.apis.kcp.io", true);
-    assert_ne!(tiers.fingerprint(&scope("two")), before);
-    assert_eq!(tiers.fingerprint(&scope("two")), tiers.fingerprint(&scope("one")));
+    assert!(Arc::ptr_eq(&view(&resolver, "one"), &view(&resolver, "three")));
+    assert_eq!(resolver.state.read().views.sizes(), (1, 1));
+    let before = resolver.fingerprint(&scope("two"));
+    crd(&resolver, "system:system-crds", "apiexports.apis.kcp.io", "apiexports.apis.kcp.io", true);
+    assert_ne!(resolver.fingerprint(&scope("two")), before);
+    assert_eq!(resolver.fingerprint(&scope("two")), resolver.fingerprint(&scope("one")));
 }
 
 /// 1,000 workspaces that bind the same API share one compiled schema and one view.
 #[test]
 fn a_schema_is_compiled_once() {
     const N_WORKSPACES: usize = 1_000;
-    let tiers = tiers();
-    crd(&tiers, "system:bound-crds", "uid1", "gadgets.example.dev", true);
+    let resolver = resolver();
+    crd(&resolver, "system:bound-crds", "uid1", "gadgets.example.dev", true);
     let workspaces: Vec<String> = (0..N_WORKSPACES).map(|n| format!("ws{n}")).collect();
     for name in &workspaces {
         let resources = [("gadgets.example.dev", "uid1", IDENTITY)];
-        binding(&tiers, name, &format!("binding-of-{name}"), false, &resources);
+        binding(&resolver, name, &format!("binding-of-{name}"), false, &resources);
     }
-    let views: Vec<Arc<ResourceView>> = workspaces.iter().map(|name| view(&tiers, name)).collect();
+    let views: Vec<Arc<ResourceView>> =
+        workspaces.iter().map(|name| view(&resolver, name)).collect();
     let schemas: Vec<_> = workspaces
         .iter()
-        .map(|name| match tiers.resolve(&scope(name), "example.dev", "gadgets", None, false) {
+        .map(|name| match resolver.resolve(&scope(name), "example.dev", "gadgets", None, false) {
             Resolution::Found(info) => info.versions[0].schema.clone().expect("a schema"),
             _ => panic!("{name} does not serve it"),
         })
@@ -274,14 +288,14 @@ fn a_schema_is_compiled_once() {
 /// The embedded system CRDs are served, and `apis.kcp.io` is converted between its versions.
 #[test]
 fn system_crds_are_served() {
-    let tiers = tiers();
+    let resolver = resolver();
     for text in crate::assets::SYSTEM_CRDS {
         let mut crd = crate::assets::parse_object(text);
         let status = crate::bootstrap::established_status(&crd, "2026-01-02T03:04:05Z");
         crd.insert("status".into(), status);
         let name = crd["metadata"]["name"].as_str().unwrap().to_owned();
         let key = key("system:system-crds", "", &name);
-        tiers.apply_crd(&key, Some(&entry(&key, Value::Object(crd))));
+        resolver.apply_crd(&key, Some(&entry(&key, Value::Object(crd))));
     }
     let describe = |i: &Arc<ResourceInfo>| {
         let versions: Vec<&str> = i.versions.iter().map(|v| &*v.name).collect();
@@ -297,5 +311,5 @@ fn system_crds_are_served() {
         clustercachedresources.cache.kcp.io v1alpha1 false
         logicalclusters.core.kcp.io v1alpha1 false
     "#]]
-    .assert_eq(&tiers.list(&scope("one"))[3..].iter().map(describe).collect::<String>());
+    .assert_eq(&resolver.list(&scope("one"))[3..].iter().map(describe).collect::<String>());
 }

@@ -291,11 +291,11 @@ impl ResourceView {
         };
         let winners: Vec<Arc<ResourceInfo>> = index.iter().filter_map(first).collect();
         // Discovery lists the built-ins in their original order, followed by the tiers.
-        let (mut served, tiers): (Vec<_>, Vec<_>) =
+        let (mut served, resolver): (Vec<_>, Vec<_>) =
             winners.into_iter().partition(|i| i.is_builtin());
         let position = |i: &Arc<ResourceInfo>| builtins.iter().position(|b| Arc::ptr_eq(b, i));
         served.sort_by_key(position);
-        served.extend(tiers);
+        served.extend(resolver);
 
         index.sort_by(|a, b| a.0.cmp(&b.0));
         Self { served: ServedResources::new(served), index: index.into() }

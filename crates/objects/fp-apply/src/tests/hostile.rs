@@ -34,18 +34,18 @@ fn check_depth_limit() {
     }
 }
 
-/// Updates every field of an object with 3 MiB of managed fields, in which each manager owns
+/// Updates every field of an object with 1.5 MiB of managed fields, in which each manager owns
 /// different fields. The time must depend on the number of fields, not on fields times managers.
 #[test]
 fn update_scales_to_many_managers_and_fields() {
-    let (n_managers, n_each) = (managed::MANAGERS_MAX, 100);
+    let (n_managers, n_fields_per_manager) = (managed::MANAGERS_MAX, 100);
     let field = |m: usize, f: usize| format!("m{m}f{f}");
     let values = |value: &str| {
-        let all = (0..n_managers).flat_map(|m| (0..n_each).map(move |f| field(m, f)));
+        let all = (0..n_managers).flat_map(|m| (0..n_fields_per_manager).map(move |f| field(m, f)));
         all.map(|name| (name, value.into())).collect::<Object>()
     };
     let entry = |m: usize| {
-        let own = (0..n_each).map(|f| (format!("f:{}", field(m, f)), json!({})));
+        let own = (0..n_fields_per_manager).map(|f| (format!("f:{}", field(m, f)), json!({})));
         json!({"manager": format!("m{m}"), "operation": "Apply", "apiVersion": VERSION,
             "fieldsType": "FieldsV1", "fieldsV1": {"f:spec": own.collect::<Object>()}})
     };

@@ -11,13 +11,13 @@ use crate::strategy::DEFAULT_STRATEGY;
 pub const STRATEGY: Strategy = Strategy { validate, validate_update, ..DEFAULT_STRATEGY };
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, true, names::name_is_dns_subdomain);
+    let mut errors = rules::validate_meta(object, true, names::validate_subdomain_name);
     let mut n_bytes = 0;
     let binary = object.get("binaryData").and_then(Value::as_object);
     for (key, value) in rules::entries(object, &["data"]) {
         let path = Path::Root.child("data");
         let path = path.key(key);
-        for message in names::is_config_map_key(key) {
+        for message in names::config_map_key_errors(key) {
             errors.push(FieldError::invalid(path, key.as_str(), message));
         }
         if binary.is_some_and(|b| b.contains_key(key)) {
@@ -27,7 +27,7 @@ fn validate(object: &Object) -> Vec<FieldError> {
         n_bytes += value.as_str().map_or(0, str::len);
     }
     for (key, value) in binary.into_iter().flatten() {
-        for message in names::is_config_map_key(key) {
+        for message in names::config_map_key_errors(key) {
             let path = Path::Root.child("binaryData");
             errors.push(FieldError::invalid(path.key(key), key.as_str(), message));
         }

@@ -30,9 +30,9 @@ const RENAMED: [(&str, &str); 7] = [
     ("reportingController", "reportingComponent"),
 ];
 
-pub const CORE: Strategy = Strategy {
-    validate: |object| validate_legacy(object, "reportingComponent"),
-    validate_update: |object, _, _| validate_legacy(object, "reportingComponent"),
+pub const CORE_STRATEGY: Strategy = Strategy {
+    validate: |object| validate_common(object, "reportingComponent"),
+    validate_update: |object, _, _| validate_common(object, "reportingComponent"),
     field_labels: &[
         "involvedObject.kind",
         "involvedObject.namespace",
@@ -51,7 +51,7 @@ pub const CORE: Strategy = Strategy {
     ..DEFAULT_STRATEGY
 };
 
-pub const EVENTS: Strategy = Strategy {
+pub const EVENTS_GROUP_STRATEGY: Strategy = Strategy {
     validate: |object| validate_strict(&clone_as_core(object)),
     validate_update: |object, old, _| {
         validate_strict_update(&clone_as_core(object), &clone_as_core(old))
@@ -125,7 +125,7 @@ fn field_value(object: &Object, label: &str) -> String {
     rules::text(object, path).to_owned()
 }
 
-fn validate_legacy(event: &Object, reporting_name: &str) -> Vec<FieldError> {
+fn validate_common(event: &Object, controller_field: &str) -> Vec<FieldError> {
     let mut errors = Vec::new();
     let namespace = event.namespace();
     let involved = rules::text(event, &["involvedObject", "namespace"]);
@@ -141,69 +141,69 @@ fn validate_legacy(event: &Object, reporting_name: &str) -> Vec<FieldError> {
         errors.push(FieldError::invalid("involvedObject.namespace", involved, detail));
     }
     if is_new_style {
-        validate_new_style(event, reporting_name, &mut errors);
+        validate_new_style(event, controller_field, &mut errors);
     }
-    for message in names::is_dns1123_subdomain(namespace) {
+    for message in names::dns1123_subdomain_errors(namespace) {
         errors.push(FieldError::invalid("namespace", namespace, message));
     }
     errors
 }
 
 /// Validates the fields that are required when `eventTime` is set.
-fn validate_new_style(event: &Object, reporting_name: &str, errors: &mut Vec<FieldError>) {
+fn validate_new_style(event: &Object, controller_field: &str, errors: &mut Vec<FieldError>) {
     let controller = rules::text(event, &["reportingComponent"]);
     if controller.is_empty() {
-        errors.push(FieldError::required(reporting_name, ""));
+        errors.push(FieldError::required(controller_field, ""));
     }
-    for message in names::is_qualified_name(controller) {
-        errors.push(FieldError::invalid(reporting_name, controller, message));
+    for message in names::qualified_name_errors(controller) {
+        errors.push(FieldError::invalid(controller_field, controller, message));
     }
     let limits = [
         ("reportingInstance", REPORTING_INSTANCE_MAX),
         ("action", ACTION_MAX),
         ("reason", REASON_MAX),
     ];
-    for (member, max) in limits {
-        let text = rules::text(event, &[member]);
+    for (field, max) in limits {
+        let text = rules::text(event, &[field]);
         if text.is_empty() {
-            errors.push(FieldError::required(member, ""));
+            errors.push(FieldError::required(field, ""));
         }
-        validate_length(member, text, max, errors);
+        validate_length(field, text, max, errors);
     }
     validate_length("message", rules::text(event, &["message"]), NOTE_MAX, errors);
 }
 
-fn validate_length(member: &str, text: &str, max: usize, errors: &mut Vec<FieldError>) {
+fn validate_length(field: &str, text: &str, max: usize, errors: &mut Vec<FieldError>) {
     if text.len() > max {
         let detail = format!("can have at most {max} characters");
-        errors.push(FieldError::invalid(member, "", detail));
+        errors.push(FieldError::invalid(field, "", detail));
     }
 }
 
 /// Applies the `events.k8s.io/v1` rules to an event that has been converted to the core group.
 fn validate_strict(event: &Object) -> Vec<FieldError> {
-    let mut errors = validate_legacy(event, "reportingController");
-    errors.extend(rules::validate_meta(event, true, names::name_is_dns_subdomain));
+    let mut errors = validate_common(event, "reportingController");
+    errors.extend(rules::validate_meta(event, true, names::validate_subdomain_name));
     validate_series(event, &mut errors);
-    let is_set = |member: &str| event.get(member).is_some_and(|v| !v.is_null());
+    let is_set = |field: &str| event.get(field).is_some_and(|v| !v.is_null());
     if !is_set("eventTime") {
         errors.push(FieldError::required("eventTime", ""));
     }
-    let kind = rules::text(event, &["type"]);
-    if kind != "Normal" && kind != "Warning" {
-        errors.push(FieldError::invalid("type", "", format!("has invalid value: {kind}")));
+    let event_type = rules::text(event, &["type"]);
+    if event_type != "Normal" && event_type != "Warning" {
+        errors.push(FieldError::invalid("type", "", format!("has invalid value: {event_type}")));
     }
     let has_source =
         ["component", "host"].iter().any(|m| !rules::text(event, &["source", m]).is_empty());
     let has_count = event.get("count").and_then(Value::as_i64).unwrap_or(0) != 0;
-    for (member, set) in [
+    for (field, set) in [
         ("firstTimestamp", is_set("firstTimestamp")),
         ("lastTimestamp", is_set("lastTimestamp")),
         ("count", has_count),
         ("source", has_source),
     ] {
         if set {
-            errors.push(FieldError::invalid(member, "", "needs to be unset"));
+            errors.push(FieldError::invalid(field, "", "needs to be unset"));
         }
     }
     errors
@@ -220,12 +220,12 @@ fn validate_series(event: &Object, errors: &mut Vec<FieldError>) {
 }
 
 fn validate_strict_update(event: &Object, old: &Object) -> Vec<FieldError> {
-    let mut errors = validate_legacy(event, "reportingController");
+    let mut errors = validate_common(event, "reportingController");
     errors.extend(rules::validate_meta_update(event, old));
     if event.get("series") != old.get("series") {
         validate_series(event, &mut errors);
     }
-    for member in [
+    for field in [
         "involvedObject",
         "reason",
         "message",
@@ -240,9 +240,9 @@ fn validate_strict_update(event: &Object, old: &Object) -> Vec<FieldError> {
         "reportingComponent",
         "reportingInstance",
     ] {
-        if event.get(member) != old.get(member) {
-            let bad = event.get(member).cloned().unwrap_or(Value::Null);
-            let path = if member == "reportingComponent" { "reportingController" } else { member };
+        if event.get(field) != old.get(field) {
+            let bad = event.get(field).cloned().unwrap_or(Value::Null);
+            let path = if field == "reportingComponent" { "reportingController" } else { field };
             errors.push(FieldError::invalid(path, bad, object_meta::IMMUTABLE));
         }
     }

@@ -68,7 +68,7 @@ fn prepare_update(object: &mut Object, old: &Object, sub: Subresource) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, false, names::name_is_dns_label);
+    let mut errors = rules::validate_meta(object, false, names::validate_dns_label_name);
     for finalizer in rules::list(object, &["spec", "finalizers"]) {
         validate_finalizer(finalizer, "spec.finalizers", &mut errors);
     }
@@ -113,7 +113,7 @@ fn validate_finalizer(
     errors: &mut Vec<FieldError>,
 ) {
     let name = finalizer.as_str().unwrap_or("");
-    for message in names::is_qualified_name(name) {
+    for message in names::qualified_name_errors(name) {
         errors.push(FieldError::invalid(path, name, message));
     }
     if !name.contains('/') && !STANDARD_FINALIZERS.contains(&name) {

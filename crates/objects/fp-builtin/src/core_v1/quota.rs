@@ -13,10 +13,10 @@ use crate::strategy::DEFAULT_STRATEGY;
 pub const STRATEGY: Strategy = Strategy {
     prepare_create: |object| drop(object.remove("status")),
     prepare_update,
-    validate: |object| rules::validate_meta(object, true, names::name_is_dns_subdomain),
+    validate: |object| rules::validate_meta(object, true, names::validate_subdomain_name),
     validate_update,
     reset_fields: |sub| if sub == Subresource::Status { &[&["spec"]] } else { &[&["status"]] },
-    create_unimplemented: Some("Resource quota"),
+    unimplemented_feature: Some("Resource quota"),
     ..DEFAULT_STRATEGY
 };
 

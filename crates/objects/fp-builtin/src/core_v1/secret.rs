@@ -43,11 +43,11 @@ fn prepare_update(object: &mut Object, old: &Object, _sub: Subresource) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    let mut errors = rules::validate_meta(object, true, names::name_is_dns_subdomain);
+    let mut errors = rules::validate_meta(object, true, names::validate_subdomain_name);
     let data_path = Path::Root.child("data");
     let mut n_bytes = 0;
     for (key, value) in rules::entries(object, &["data"]) {
-        for message in names::is_config_map_key(key) {
+        for message in names::config_map_key_errors(key) {
             errors.push(FieldError::invalid(data_path.key(key), key.as_str(), message));
         }
         n_bytes += value.as_str().map_or(0, rules::base64_decoded_len);
@@ -120,7 +120,7 @@ fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<Fiel
 
 /// Rejects changes to `members` and to `immutable` itself once `immutable` is set. A missing map
 /// equals an empty one.
-pub fn validate_immutable(object: &Object, old: &Object, members: &[&str]) -> Vec<FieldError> {
+pub fn validate_immutable(object: &Object, old: &Object, fields: &[&str]) -> Vec<FieldError> {
     const DETAIL: &str = "field is immutable when `immutable` is set";
     let is_set = |o: &Object| o.get("immutable") == Some(&Value::Bool(true));
     if !is_set(old) {
@@ -130,12 +130,12 @@ pub fn validate_immutable(object: &Object, old: &Object, members: &[&str]) -> Ve
     if !is_set(object) {
         errors.push(FieldError::forbidden("immutable", DETAIL));
     }
-    for member in members {
+    for field in fields {
         let data = |o: &Object| {
-            o.get(*member).filter(|v| v.as_object().is_some_and(|m| !m.is_empty())).cloned()
+            o.get(*field).filter(|v| v.as_object().is_some_and(|m| !m.is_empty())).cloned()
         };
         if data(object) != data(old) {
-            errors.push(FieldError::forbidden(member, DETAIL));
+            errors.push(FieldError::forbidden(field, DETAIL));
         }
     }
     errors

@@ -24,7 +24,7 @@ fn prepare_create(object: &mut Object) {
 }
 
 fn validate(object: &Object) -> Vec<FieldError> {
-    rules::validate_meta(object, true, names::name_is_dns_subdomain)
+    rules::validate_meta(object, true, names::validate_subdomain_name)
 }
 
 fn validate_update(object: &Object, old: &Object, _sub: Subresource) -> Vec<FieldError> {

@@ -13,7 +13,7 @@ pub(super) const TEXT: Type = Type::String;
 /// The maximum size of a string that one call may produce. Exceeding it is a cost limit error.
 /// cel-go has no such limit, although the cost of `replace` and `format` does not depend on the
 /// size of their result.
-pub const MAX_TEXT_BYTES: usize = 64 << 20;
+pub const TEXT_BYTES_MAX: usize = 64 << 20;
 
 /// A type defined by a function library. CEL equality uses its `PartialEq`.
 pub trait LibraryType: Any + fmt::Debug + PartialEq + Send + Sync {
@@ -80,9 +80,9 @@ pub fn lossy_string<'a>(bytes: &[u8]) -> Val<'a> {
     Val::string(String::from_utf8_lossy(bytes).into_owned())
 }
 
-/// Fails if a string of `n_bytes` would exceed [`MAX_TEXT_BYTES`].
+/// Fails if a string of `n_bytes` would exceed [`TEXT_BYTES_MAX`].
 pub fn check_size(n_bytes: usize) -> Result<(), EvalError> {
-    if n_bytes > MAX_TEXT_BYTES { Err(EvalError::CostLimit) } else { Ok(()) }
+    if n_bytes > TEXT_BYTES_MAX { Err(EvalError::CostLimit) } else { Ok(()) }
 }
 
 /// Fails before any work is done if a call's own cost exceeds the limit for a whole evaluation.

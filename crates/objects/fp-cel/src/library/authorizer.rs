@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use fp_object::names::{name_is_dns_label, name_is_dns_subdomain};
+use fp_object::names::{validate_dns_label_name, validate_subdomain_name};
 
 use super::arguments::{LibraryType, opaque, text};
 use super::costs::nominal;
@@ -220,10 +220,10 @@ fn for_service_account<'a>(
     namespace: &str,
     name: &str,
 ) -> Result<Val<'a>, EvalError> {
-    if !name_is_dns_subdomain(name, false).is_empty() {
+    if !validate_subdomain_name(name, false).is_empty() {
         return Err(EvalError::new("Invalid service account name"));
     }
-    if !name_is_dns_label(namespace, false).is_empty() {
+    if !validate_dns_label_name(namespace, false).is_empty() {
         return Err(EvalError::new("Invalid service account namespace"));
     }
     let service_account = Some((namespace.into(), name.into()));

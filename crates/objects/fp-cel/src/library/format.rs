@@ -3,8 +3,8 @@
 use fp_go::strfmt::{is_base64, is_date, is_date_time, is_uuid};
 use fp_go::url::parse_request_uri;
 use fp_object::names::{
-    is_label_value, is_qualified_name, name_is_dns_label, name_is_dns_subdomain,
-    name_is_dns1035_label,
+    label_value_errors, qualified_name_errors, validate_dns_label_name, validate_dns1035_name,
+    validate_subdomain_name,
 };
 
 use super::arguments::{LibraryType, opaque, string_list, text};
@@ -53,14 +53,14 @@ macro_rules! formats {
 }
 
 formats! {
-    "dns1123Label", "DNS1123Label", 30, |t| name_is_dns_label(t, false);
-    "dns1123Subdomain", "DNS1123Subdomain", 60, |t| name_is_dns_subdomain(t, false);
-    "dns1035Label", "DNS1035Label", 30, |t| name_is_dns1035_label(t, false);
-    "qualifiedName", "QualifiedName", 60, is_qualified_name;
-    "dns1123LabelPrefix", "DNS1123LabelPrefix", 30, |t| name_is_dns_label(t, true);
-    "dns1123SubdomainPrefix", "DNS1123SubdomainPrefix", 60, |t| name_is_dns_subdomain(t, true);
-    "dns1035LabelPrefix", "DNS1035LabelPrefix", 30, |t| name_is_dns1035_label(t, true);
-    "labelValue", "LabelValue", 40, is_label_value;
+    "dns1123Label", "DNS1123Label", 30, |t| validate_dns_label_name(t, false);
+    "dns1123Subdomain", "DNS1123Subdomain", 60, |t| validate_subdomain_name(t, false);
+    "dns1035Label", "DNS1035Label", 30, |t| validate_dns1035_name(t, false);
+    "qualifiedName", "QualifiedName", 60, qualified_name_errors;
+    "dns1123LabelPrefix", "DNS1123LabelPrefix", 30, |t| validate_dns_label_name(t, true);
+    "dns1123SubdomainPrefix", "DNS1123SubdomainPrefix", 60, |t| validate_subdomain_name(t, true);
+    "dns1035LabelPrefix", "DNS1035LabelPrefix", 30, |t| validate_dns1035_name(t, true);
+    "labelValue", "LabelValue", 40, label_value_errors;
     "uri", "URI", 1103, |t| parse_request_uri(t).err().into_iter().collect();
     "uuid", "uuid", 70, |t| error_unless(is_uuid(t, None), "does not match the UUID format");
     "byte", "byte", 84, |t| error_unless(is_base64(t), "invalid base64");

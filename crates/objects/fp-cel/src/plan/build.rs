@@ -109,8 +109,8 @@ impl<'c> Builder<'c> {
     fn field(&self, operand: Id, name: &Arc<str>) -> Selector {
         let resolved = match self.checked.ty(operand) {
             Type::Object(object) => object.runtime_field(name).and_then(|field| {
-                let at = object.fields.iter().position(|f| std::ptr::eq(f, field))?;
-                Some((object.clone(), at))
+                let index = object.fields.iter().position(|f| std::ptr::eq(f, field))?;
+                Some((object.clone(), index))
             }),
             _ => None,
         };

@@ -220,7 +220,7 @@ fn to_string<'a>(_: &mut Context, args: &[Val<'a>]) -> Result<'a> {
 fn to_timestamp<'a>(_: &mut Context, args: &[Val<'a>]) -> Result<'a> {
     let overflow = || EvalError::new("timestamp overflow");
     let val = first_arg(args)?;
-    let at = match val {
+    let time = match val {
         Val::Int(secs) if (MIN_SECS..=MAX_SECS).contains(secs) => {
             Timestamp { secs: *secs, nanos: 0, offset_secs: 0 }
         }
@@ -230,5 +230,5 @@ fn to_timestamp<'a>(_: &mut Context, args: &[Val<'a>]) -> Result<'a> {
             .ok_or_else(overflow)?,
         _ => return Err(conversion_error(val, "google.protobuf.Timestamp")),
     };
-    Ok(Val::Timestamp(at))
+    Ok(Val::Timestamp(time))
 }

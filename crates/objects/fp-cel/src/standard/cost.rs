@@ -5,7 +5,7 @@ use crate::types::Type;
 use crate::value::Val;
 
 /// The maximum length of a format name (`apiserver/pkg/cel/format.go`).
-const MAX_FORMAT_SIZE: u64 = 64;
+const FORMAT_SIZE_MAX: u64 = 64;
 
 fn known_size(node: &Node<'_>) -> Range {
     // cel-go only uses the size that the estimator has already computed, and does not consult the
@@ -20,7 +20,7 @@ pub fn estimate_compare(args: &[Node<'_>]) -> Option<CallEstimate> {
     {
         // Kubernetes overrides the cost for its own types (`apiserver/pkg/cel/library/cost.go`).
         let max = match *x {
-            "kubernetes.NamedFormat" => MAX_FORMAT_SIZE,
+            "kubernetes.NamedFormat" => FORMAT_SIZE_MAX,
             "kubernetes.URL" => b.computed_size.map_or(1, |size| size.max),
             _ => return Some(Range::ONE.into()),
         };

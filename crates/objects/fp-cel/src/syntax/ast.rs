@@ -114,7 +114,7 @@ impl Ast {
     }
 
     pub(super) fn push(&mut self, offset: u32, kind: ExprKind) -> Id {
-        // Bounded by `MAX_NODES`, which the parser checks.
+        // Bounded by `NODES_MAX`, which the parser checks.
         let id = Id(self.nodes.len() as u32);
         self.nodes.push(Node { offset, kind });
         id

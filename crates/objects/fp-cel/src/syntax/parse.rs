@@ -5,7 +5,7 @@ mod primary;
 use super::ast::{Ast, ExprKind, Id, Literal};
 use super::lex::{self, Token, lex};
 use super::parser::{Abort, ParseResult, Parser, RULES, Rule};
-use super::{MAX_CODE_POINTS, macros};
+use super::{CODE_POINTS_MAX, macros};
 use crate::issue::Issues;
 
 /// The tokens that can start an expression, as listed in error messages.
@@ -37,11 +37,11 @@ pub(crate) const RESERVED: [&str; 17] = [
 pub fn parse(text: &str) -> (Result<Ast, Issues>, usize) {
     let mut issues = Issues::default();
     // The byte length is an upper bound on the number of code points.
-    if text.len() > MAX_CODE_POINTS {
+    if text.len() > CODE_POINTS_MAX {
         let n = text.chars().count();
-        if n > MAX_CODE_POINTS {
+        if n > CODE_POINTS_MAX {
             let reason = "expression code point size exceeds limit: size:";
-            issues.push(None, format!("{reason} {n}, limit {MAX_CODE_POINTS}"));
+            issues.push(None, format!("{reason} {n}, limit {CODE_POINTS_MAX}"));
             return (Err(issues), 0);
         }
     }

@@ -2,7 +2,7 @@
 
 use super::ast::{Ast, ExprKind, Id, Literal};
 use super::lex::{self, Token};
-use super::{MAX_DEPTH, MAX_NODES};
+use super::{DEPTH_MAX, NODES_MAX};
 use crate::issue::Issues;
 
 /// Aborts parsing. The cause has been recorded as an issue.
@@ -54,8 +54,8 @@ impl<'t> Parser<'t> {
     }
 
     pub(super) fn node(&mut self, offset: u32, kind: ExprKind) -> ParseResult {
-        if self.ast.len() >= MAX_NODES {
-            self.issues.push(None, format!("expression node limit exceeded: {MAX_NODES}"));
+        if self.ast.len() >= NODES_MAX {
+            self.issues.push(None, format!("expression node limit exceeded: {NODES_MAX}"));
             return Err(Abort);
         }
         Ok(self.ast.push(offset, kind))
@@ -68,8 +68,8 @@ impl<'t> Parser<'t> {
 
     pub(super) fn enter(&mut self, rule: Rule) -> ParseResult<()> {
         self.depth[rule as usize] += 1;
-        if self.depth[rule as usize] > MAX_DEPTH {
-            let message = format!("expression recursion limit exceeded: {MAX_DEPTH}");
+        if self.depth[rule as usize] > DEPTH_MAX {
+            let message = format!("expression recursion limit exceeded: {DEPTH_MAX}");
             self.issues.push(None, message);
             return Err(Abort);
         }

@@ -60,8 +60,8 @@ pub fn parse_loose_duration(text: &str) -> Option<i64> {
 /// Parses an RFC 3339 timestamp like `time.Parse`. Returns `None` if it is malformed, and
 /// `Some(None)` if it is outside the years 1 to 9999 in UTC.
 pub fn parse_timestamp(text: &str) -> Option<Option<Timestamp>> {
-    let at = parse_layout(text, Layout::Seconds)?;
-    Some((MIN_SECS..=MAX_SECS).contains(&at.secs).then_some(at))
+    let time = parse_layout(text, Layout::Seconds)?;
+    Some((MIN_SECS..=MAX_SECS).contains(&time.secs).then_some(time))
 }
 
 /// Parses a timestamp like `strfmt.ParseDateTime`: RFC 3339 with an optional zone. An empty string
@@ -78,9 +78,9 @@ pub fn parse_date(text: &str) -> Option<Timestamp> {
 }
 
 fn parse_layout(text: &str, layout: Layout) -> Option<Timestamp> {
-    let at = fp_go::time::parse_layout(layout, text).ok()?;
-    let offset_secs = at.offset().whole_seconds();
-    Some(Timestamp { secs: at.unix_timestamp(), nanos: at.nanosecond(), offset_secs })
+    let time = fp_go::time::parse_layout(layout, text).ok()?;
+    let offset_secs = time.offset().whole_seconds();
+    Some(Timestamp { secs: time.unix_timestamp(), nanos: time.nanosecond(), offset_secs })
 }
 
 /// Returns the calendar date and time at the given UTC offset, without fractional seconds. The

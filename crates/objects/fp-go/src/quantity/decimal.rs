@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 pub(super) const MIN_EXPONENT: i32 = -9;
 
 /// The maximum number of digits in a sum. This rejects inputs such as `1e999999999 + 1`.
-const MAX_SUM_DIGITS: usize = 10_000;
+const SUM_DIGITS_MAX: usize = 10_000;
 
 /// `digits * 10^exponent`. `digits` has no leading or trailing zeros, and is empty for zero.
 #[derive(Clone, Debug)]
@@ -61,18 +61,18 @@ impl Decimal {
         let n_truncated = MIN_EXPONENT.abs_diff(self.exponent) as usize;
         self.digits.truncate(self.digits.len().saturating_sub(n_truncated));
         self.exponent = MIN_EXPONENT;
-        let mut at = self.digits.len();
+        let mut index = self.digits.len();
         loop {
-            if at == 0 {
+            if index == 0 {
                 self.digits.insert(0, 1);
                 break;
             }
-            at -= 1;
-            if self.digits[at] < 9 {
-                self.digits[at] += 1;
+            index -= 1;
+            if self.digits[index] < 9 {
+                self.digits[index] += 1;
                 break;
             }
-            self.digits[at] = 0;
+            self.digits[index] = 0;
         }
         self.normalize();
     }
@@ -91,7 +91,7 @@ impl Decimal {
     /// Returns the digits of the absolute value, most significant first. Returns `None` if it is
     /// not an integer or is too long.
     pub fn integer_digits(&self) -> Option<Vec<u8>> {
-        let n_zeros = usize::try_from(self.exponent).ok().filter(|n| *n <= MAX_SUM_DIGITS)?;
+        let n_zeros = usize::try_from(self.exponent).ok().filter(|n| *n <= SUM_DIGITS_MAX)?;
         let zeros = std::iter::repeat_n(0, n_zeros);
         Some(self.digits.iter().copied().chain(zeros).collect())
     }
@@ -126,7 +126,7 @@ impl Decimal {
     /// Returns the digits rescaled to a smaller exponent, least significant first.
     fn aligned_digits(&self, exponent: i32) -> Result<Vec<u8>, Error> {
         let n_zeros = self.exponent.abs_diff(exponent) as usize;
-        if n_zeros.saturating_add(self.digits.len()) > MAX_SUM_DIGITS {
+        if n_zeros.saturating_add(self.digits.len()) > SUM_DIGITS_MAX {
             return Err(Error::TooLong);
         }
         let zeros = std::iter::repeat_n(0, n_zeros);

@@ -113,8 +113,8 @@ impl Compiler<'_> {
                 self.states.extend(String::from_utf8_lossy(&literal.0).chars().map(State::Char));
             }
             HirKind::Class(class) => {
-                let at = self.intern_class(class)?;
-                self.states.push(State::Class(at));
+                let index = self.intern_class(class)?;
+                self.states.push(State::Class(index));
             }
             HirKind::Look(look) => self.states.push(State::Look(*look)),
             HirKind::Capture(group) => self.add(&group.sub)?,
@@ -201,10 +201,10 @@ impl Compiler<'_> {
             }
         };
         self.budget.charge(ranges.len() as u64 * STEPS_PER_STATE)?;
-        let at = self.classes.len() as u32;
+        let index = self.classes.len() as u32;
         self.classes.push(ranges);
-        self.class_indices.insert(std::ptr::from_ref(class), at);
-        Ok(at)
+        self.class_indices.insert(std::ptr::from_ref(class), index);
+        Ok(index)
     }
 }
 
@@ -331,8 +331,8 @@ impl<'a> Search<'a> {
 impl Regex {
     fn class_contains(&self, class: u32, c: char) -> bool {
         let ranges = &self.classes[class as usize];
-        let at = ranges.partition_point(|(_, last)| *last < c);
-        ranges.get(at).is_some_and(|(first, _)| *first <= c)
+        let index = ranges.partition_point(|(_, last)| *last < c);
+        ranges.get(index).is_some_and(|(first, _)| *first <= c)
     }
 }
 

@@ -16,7 +16,7 @@ pub const TOO_LARGE: &str = "expression too large, or the patterns of this defin
                              together: use smaller repetitions and fewer Unicode classes";
 
 /// Go's maximum repetition count. It also applies to the product of nested repetitions.
-const MAX_REPEAT: u32 = 1000;
+const REPEAT_MAX: u32 = 1000;
 /// The cost of looking up a Unicode property such as `\pL`.
 const STEPS_PER_PROPERTY: u64 = 2_000;
 /// The approximate number of character ranges in a large Unicode property.
@@ -227,7 +227,7 @@ impl<'a> Rewriter<'a> {
             LastToken::Atom => {}
         }
         self.atom_repeats = self.atom_repeats.saturating_mul(times.max(1));
-        if self.atom_repeats > MAX_REPEAT {
+        if self.atom_repeats > REPEAT_MAX {
             return Err(format!("invalid repeat count: `{}`", self.consumed_since(start)));
         }
         self.propagate_repeats();
@@ -262,7 +262,7 @@ impl<'a> Rewriter<'a> {
         };
         let start = self.offset();
         let operator = self.take(len);
-        if low > high || high > MAX_REPEAT {
+        if low > high || high > REPEAT_MAX {
             return Err(format!("invalid repeat count: `{operator}`"));
         }
         self.repeat(start, high)

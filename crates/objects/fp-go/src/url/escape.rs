@@ -45,16 +45,16 @@ pub(super) fn escape(bytes: &[u8], mode: Mode) -> String {
 pub(super) fn unescape(text: &str, mode: Mode) -> Result<Vec<u8>, String> {
     let bytes = text.as_bytes();
     let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
+    let mut offset = 0;
     let error = |sequence: &[u8]| Err(format!("invalid URL escape {}", quote_bytes(sequence)));
-    while let Some(&byte) = bytes.get(at) {
-        at += 1;
+    while let Some(&byte) = bytes.get(offset) {
+        offset += 1;
         match byte {
             b'%' => {
-                let Some(value) = bytes.get(at..at + 2).and_then(hex_value) else {
-                    return error(&bytes[at - 1..bytes.len().min(at + 2)]);
+                let Some(value) = bytes.get(offset..offset + 2).and_then(hex_value) else {
+                    return error(&bytes[offset - 1..bytes.len().min(offset + 2)]);
                 };
-                let escaped = &bytes[at - 1..at + 2];
+                let escaped = &bytes[offset - 1..offset + 2];
                 // In a host, only non-ASCII bytes and the `%` before a zone may be escaped.
                 let is_invalid = escaped != b"%25"
                     && match mode {
@@ -66,7 +66,7 @@ pub(super) fn unescape(text: &str, mode: Mode) -> Result<Vec<u8>, String> {
                     return error(escaped);
                 }
                 out.push(value);
-                at += 2;
+                offset += 2;
             }
             b'+' if mode == Mode::Query => out.push(b' '),
             _ => {

@@ -173,7 +173,7 @@ pub(super) struct Member {
 
 #[cfg(test)]
 mod tests {
-    use crate::json::{MAX_DEPTH, decode_stored, validate_with_server_fields};
+    use crate::json::{DEPTH_MAX, decode_stored, validate_with_server_fields};
 
     #[test]
     fn agrees_with_the_parser() {
@@ -212,7 +212,7 @@ mod tests {
             assert_eq!(checked.is_ok(), decoded.is_ok(), "{body}: {checked:?} {decoded:?}");
         }
         let deep = |n| format!("{{\"a\":{}{}}}", "[".repeat(n), "]".repeat(n));
-        for n in [MAX_DEPTH - 1, MAX_DEPTH] {
+        for n in [DEPTH_MAX - 1, DEPTH_MAX] {
             let body = deep(n);
             let decoded = decode_stored(body.as_bytes());
             let checked =

@@ -9,7 +9,7 @@ use std::ops::Range;
 use serde::de::DeserializeOwned;
 
 use super::check::{Member, MetadataOutline};
-use super::{Error, MAX_DEPTH, Parser, decode_stored, decode_value, to_go_vec, write_go_string};
+use super::{DEPTH_MAX, Error, Parser, decode_stored, decode_value, to_go_vec, write_go_string};
 use crate::meta::Meta;
 use crate::{Object, Value};
 
@@ -99,14 +99,14 @@ fn find_metadata(json: &[u8]) -> Option<usize> {
 /// Returns the offset of a top-level member's value. Stops at the first match, which avoids
 /// scanning the bulk of an object that follows `metadata`.
 fn find_value(json: &[u8], name: &str) -> Option<usize> {
-    let mut at = first_member_offset(json, 0)?;
+    let mut offset = first_member_offset(json, 0)?;
     loop {
-        let (key, start) = scan_key(json, at)?;
+        let (key, start) = scan_key(json, offset)?;
         if json[key] == *name.as_bytes() {
             return Some(start);
         }
         match after_value(json, skip_value(json, start)?)? {
-            AfterValue::Member(next) => at = next,
+            AfterValue::Member(next) => offset = next,
             AfterValue::End(_) => return None,
         }
     }
@@ -114,8 +114,8 @@ fn find_value(json: &[u8], name: &str) -> Option<usize> {
 
 /// Returns the offset and the members of `metadata`.
 fn metadata_members(json: &[u8]) -> Option<(usize, Vec<Member>)> {
-    let at = find_metadata(json)?;
-    Some((at, scan_members(json, at)?))
+    let offset = find_metadata(json)?;
+    Some((offset, scan_members(json, offset)?))
 }
 
 /// Returns three slices that concatenate to the object without `apiVersion` and `kind`.
@@ -123,13 +123,13 @@ fn metadata_members(json: &[u8]) -> Option<(usize, Vec<Member>)> {
 /// Returns `None` unless both are found and followed by another member. The rest of the object is
 /// not scanned.
 pub fn without_type_meta(json: &[u8]) -> Option<[&[u8]; 3]> {
-    let mut at = first_member_offset(json, 0)?;
+    let mut offset = first_member_offset(json, 0)?;
     let mut next_cut = || {
         loop {
-            let (member, next) = scan_member(json, at)?;
-            let start = std::mem::replace(&mut at, next?);
+            let (member, next) = scan_member(json, offset)?;
+            let start = std::mem::replace(&mut offset, next?);
             if matches!(&json[member.key], b"apiVersion" | b"kind") {
-                return Some(start..at);
+                return Some(start..offset);
             }
         }
     };
@@ -148,12 +148,12 @@ pub fn pick(json: &[u8], paths: &[&[&str]]) -> Option<Object> {
 /// Copies the members at `paths` from the object that starts at `open`. Returns the object's end
 /// offset.
 fn pick_from(json: &[u8], open: usize, paths: &[&[&str]], into: &mut Object) -> Option<usize> {
-    let mut at = first_member_offset(json, open)?;
-    if json.get(at) == Some(&b'}') {
-        return Some(at + 1);
+    let mut offset = first_member_offset(json, open)?;
+    if json.get(offset) == Some(&b'}') {
+        return Some(offset + 1);
     }
     loop {
-        let (key, start) = scan_key(json, at)?;
+        let (key, start) = scan_key(json, offset)?;
         let key = std::str::from_utf8(&json[key]).ok()?;
         let subpaths = paths.iter().filter_map(|path| path.split_first());
         let subpaths: Vec<_> =
@@ -173,7 +173,7 @@ fn pick_from(json: &[u8], open: usize, paths: &[&[&str]], into: &mut Object) -> 
             end
         };
         match after_value(json, end)? {
-            AfterValue::Member(next) => at = next,
+            AfterValue::Member(next) => offset = next,
             AfterValue::End(end) => return Some(end),
         }
     }
@@ -210,7 +210,7 @@ pub fn validate_with_server_fields(
 ) -> Result<(Vec<u8>, MetaSummary), Error> {
     let json = json.trim_ascii();
     if json.first() == Some(&b'{')
-        && let Some(found) = Parser::new(json, usize::MAX)?.outline(MAX_DEPTH)?
+        && let Some(found) = Parser::new(json, usize::MAX)?.outline(DEPTH_MAX)?
         && has_canonical_keys(json, &found.metadata)
         && has_canonical_keys(json, &found.annotations)
         && let Some(out) = splice_server_fields(json, &found, resource_version, annotation)
@@ -326,20 +326,20 @@ fn find_member<'a>(json: &[u8], members: &'a [Member], key: &str) -> Option<&'a 
 /// Returns the members of the object that starts at `open`. Returns `None` if it is not a
 /// well-formed object, a key contains escapes, or the keys are unsorted and could hide a duplicate.
 fn scan_members(json: &[u8], open: usize) -> Option<Vec<Member>> {
-    let mut at = first_member_offset(json, open)?;
+    let mut offset = first_member_offset(json, open)?;
     // Enough for typical metadata.
     let mut out: Vec<Member> = Vec::with_capacity(12);
-    if json.get(at) == Some(&b'}') {
+    if json.get(offset) == Some(&b'}') {
         return Some(out);
     }
     loop {
-        let (found, next) = scan_member(json, at)?;
+        let (found, next) = scan_member(json, offset)?;
         if out.last().is_some_and(|m| json[m.key.clone()] >= json[found.key.clone()]) {
             return None;
         }
         out.push(found);
         match next {
-            Some(next) => at = next,
+            Some(next) => offset = next,
             None => return Some(out),
         }
     }
@@ -347,8 +347,8 @@ fn scan_members(json: &[u8], open: usize) -> Option<Vec<Member>> {
 
 /// Returns the offset of the first member of the object that starts at `open`.
 fn first_member_offset(json: &[u8], open: usize) -> Option<usize> {
-    let at = skip_space(json, open);
-    (json.get(at) == Some(&b'{')).then(|| skip_space(json, at + 1))
+    let offset = skip_space(json, open);
+    (json.get(offset) == Some(&b'{')).then(|| skip_space(json, offset + 1))
 }
 
 /// Returns the member that starts at `at` and the offset of the next member, if any.
@@ -383,10 +383,10 @@ enum AfterValue {
 }
 
 fn after_value(json: &[u8], value_end: usize) -> Option<AfterValue> {
-    let at = skip_space(json, value_end);
-    match json.get(at)? {
-        b',' => Some(AfterValue::Member(skip_space(json, at + 1))),
-        b'}' => Some(AfterValue::End(at + 1)),
+    let offset = skip_space(json, value_end);
+    match json.get(offset)? {
+        b',' => Some(AfterValue::Member(skip_space(json, offset + 1))),
+        b'}' => Some(AfterValue::End(offset + 1)),
         _ => None,
     }
 }

@@ -65,8 +65,8 @@ struct Operation {
 
 impl Operation {
     fn parse(operation: Value, at: usize, strict_errors: &mut Vec<String>) -> Result<Self, String> {
-        let mut members = match operation {
-            Value::Object(members) => members,
+        let mut fields = match operation {
+            Value::Object(fields) => fields,
             Value::Null => Object::new(),
             other => {
                 let got = json::type_name(&other);
@@ -75,7 +75,7 @@ impl Operation {
                 ));
             }
         };
-        let mut text = |key: &str| match members.remove(key) {
+        let mut text = |key: &str| match fields.remove(key) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text)),
             Some(other) => {
@@ -86,9 +86,9 @@ impl Operation {
             }
         };
         let (op, path, from) = (text("op")?, text("path")?, text("from")?);
-        let value = members.remove("value").unwrap_or(Value::Null);
+        let value = fields.remove("value").unwrap_or(Value::Null);
         strict_errors.extend(
-            members.keys().map(|k| {
+            fields.keys().map(|k| {
                 format!("json patch unknown field {}", fp_go::quote(&format!("[{at}].{k}")))
             }),
         );
@@ -174,10 +174,10 @@ impl Operation {
     }
 }
 
-/// Checks that inserting `value` at `path` keeps the document within [`json::MAX_DEPTH`].
+/// Checks that inserting `value` at `path` keeps the document within [`json::DEPTH_MAX`].
 fn check_depth(path: &str, value: &Value) -> Result<(), String> {
     let levels = path.bytes().filter(|b| *b == b'/').count() + json::depth(value);
-    if levels <= json::MAX_DEPTH { Ok(()) } else { Err(json::Error::TooDeep.to_string()) }
+    if levels <= json::DEPTH_MAX { Ok(()) } else { Err(json::Error::TooDeep.to_string()) }
 }
 
 /// Charges the budget for shifting list items or traversing a value.
@@ -269,9 +269,9 @@ fn remove(parent: &mut Value, key: &str, budget: &Budget) -> Result<Value, Strin
             .remove(key)
             .ok_or_else(|| format!("Unable to remove nonexistent key: {key}: missing value")),
         Value::Array(items) => {
-            let at = resolve_index(parse_index(key)?, items.len())?;
-            charge(budget, items.len() - at)?;
-            Ok(items.remove(at))
+            let index = resolve_index(parse_index(key)?, items.len())?;
+            charge(budget, items.len() - index)?;
+            Ok(items.remove(index))
         }
         _ => Err("invalid state detected".into()),
     }
@@ -280,8 +280,8 @@ fn remove(parent: &mut Value, key: &str, budget: &Budget) -> Result<Value, Strin
 /// Returns the list item whose index is `key`.
 fn item<'a>(list: &'a mut Value, key: &str) -> Result<&'a mut Value, String> {
     let items = list.as_array_mut().ok_or("invalid state detected")?;
-    let at = resolve_index(parse_index(key)?, items.len())?;
-    Ok(&mut items[at])
+    let index = resolve_index(parse_index(key)?, items.len())?;
+    Ok(&mut items[index])
 }
 
 fn parse_index(key: &str) -> Result<i64, String> {

@@ -22,12 +22,12 @@ const BAD_RETAIN_KEYS: &str = "invalid patch format of retainKeys";
 /// The list merge rules for part of a custom resource, derived from its schema.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PatchSchema {
-    /// The member by which list items are merged. An empty key merges by value, and `None` replaces
+    /// The field by which list items are merged. An empty key merges by value, and `None` replaces
     /// the list.
     pub merge_key: Option<Box<str>>,
-    /// The rules for members that contain mergeable lists. For a list, these apply to each item.
-    pub members: BTreeMap<Box<str>, PatchSchema>,
-    /// The rules for all other members (`additionalProperties`).
+    /// The rules for fields that contain mergeable lists. For a list, these apply to each item.
+    pub fields: BTreeMap<Box<str>, PatchSchema>,
+    /// The rules for all other fields (`additionalProperties`).
     pub additional: Option<Box<PatchSchema>>,
 }
 
@@ -80,8 +80,8 @@ enum Schema<'a> {
     Opaque,
 }
 
-/// The schema and merge strategy of a member.
-struct MemberStrategy<'a> {
+/// The schema and merge strategy of a field.
+struct FieldStrategy<'a> {
     schema: Schema<'a>,
     merge_key: &'a str,
     is_merged: bool,
@@ -93,9 +93,9 @@ impl<'a> Schema<'a> {
         if let FieldType::Message(message) = kind { Self::Message(message) } else { Self::Opaque }
     }
 
-    fn lookup(self, key: &str) -> Result<MemberStrategy<'a>, Error> {
+    fn lookup(self, key: &str) -> Result<FieldStrategy<'a>, Error> {
         let plain =
-            |schema| MemberStrategy { schema, merge_key: "", is_merged: false, is_replaced: false };
+            |schema| FieldStrategy { schema, merge_key: "", is_merged: false, is_replaced: false };
         let message = match self {
             Self::Message(message) => message,
             Self::MapOf(kind) => return Ok(plain(Self::of(kind))),
@@ -115,7 +115,7 @@ impl<'a> Schema<'a> {
             ))
         })?;
         let has = |strategy: &str| field.patch_strategy.split(',').any(|s| s == strategy);
-        Ok(MemberStrategy {
+        Ok(FieldStrategy {
             schema: if field.label == Label::Map {
                 Self::MapOf(field.kind)
             } else {
@@ -129,10 +129,10 @@ impl<'a> Schema<'a> {
 }
 
 impl PatchSchema {
-    fn lookup(&self, key: &str) -> MemberStrategy<'_> {
-        let patch_schema = self.members.get(key).or(self.additional.as_deref());
+    fn lookup(&self, key: &str) -> FieldStrategy<'_> {
+        let patch_schema = self.fields.get(key).or(self.additional.as_deref());
         let merge_key = patch_schema.and_then(|s| s.merge_key.as_deref());
-        MemberStrategy {
+        FieldStrategy {
             schema: patch_schema.map_or(Schema::Opaque, Schema::CustomField),
             merge_key: merge_key.unwrap_or(""),
             is_merged: merge_key.is_some(),
@@ -176,11 +176,11 @@ fn merge_map(mut original: Object, mut patch: Object, schema: Schema<'_>) -> Res
         };
         match (std::mem::take(existing), value) {
             (Value::Object(old), Value::Object(patch)) => {
-                let lookup = schema.lookup(&key)?;
-                *existing = Value::Object(if lookup.is_replaced {
+                let strategy = schema.lookup(&key)?;
+                *existing = Value::Object(if strategy.is_replaced {
                     sanitize_map(patch)
                 } else {
-                    merge_map(old, patch, lookup.schema)?
+                    merge_map(old, patch, strategy.schema)?
                 });
             }
             (Value::Array(old), Value::Array(patch)) => {
@@ -210,7 +210,7 @@ fn directive_key<'a>(key: &'a str, prefix: &str, error: &str) -> Result<Option<&
     }
 }
 
-/// Applies `$retainKeys` by removing all unlisted members from `original`.
+/// Applies `$retainKeys` by removing all unlisted fields from `original`.
 fn retain_keys(original: &mut Object, patch: &mut Object) -> Result<(), Error> {
     let Some(keys) = patch.remove(RETAIN_KEYS) else { return Ok(()) };
     let keys = keys.as_array().ok_or_else(|| malformed(BAD_RETAIN_KEYS))?;
@@ -235,20 +235,20 @@ fn merge_ordered_lists(
     for directive in directives {
         let order = into_array(patch.remove(&directive).unwrap_or(Value::Null))?;
         let Some(key) = directive_key(&directive, ORDER_PREFIX, BAD_ORDER)? else { continue };
-        let lookup = schema.lookup(key)?;
+        let strategy = schema.lookup(key)?;
         let patch_list = patch.remove(key).map(into_array).transpose()?;
-        check_order(patch_list.as_deref().unwrap_or_default(), &order, lookup.merge_key)?;
+        check_order(patch_list.as_deref().unwrap_or_default(), &order, strategy.merge_key)?;
         let old_list = original.remove(key).map(into_array).transpose()?;
         let ItemPositions(old_order) =
-            ItemPositions::of(old_list.as_deref().unwrap_or_default(), lookup.merge_key)?;
+            ItemPositions::of(old_list.as_deref().unwrap_or_default(), strategy.merge_key)?;
         let merged = match (old_list, patch_list) {
             (None, None) => continue,
             (Some(old), None) => old,
             (None, Some(patch)) => patch.into_iter().filter_map(sanitize).collect(),
-            (Some(old), Some(patch)) => merge_list(old, patch, &lookup, false)?,
+            (Some(old), Some(patch)) => merge_list(old, patch, &strategy, false)?,
         };
-        let order = ItemPositions::of(&order, lookup.merge_key)?;
-        let ordered = order_list(merged, &order, &ItemPositions(old_order), lookup.merge_key)?;
+        let order = ItemPositions::of(&order, strategy.merge_key)?;
+        let ordered = order_list(merged, &order, &ItemPositions(old_order), strategy.merge_key)?;
         original.insert(key.to_owned(), Value::Array(ordered));
     }
     Ok(())
@@ -260,11 +260,11 @@ fn check_order(patch: &[Value], order: &[Value], merge_key: &str) -> Result<(), 
     if patch.is_empty() || order.is_empty() {
         return Ok(());
     }
-    let mut order_ids = order.iter();
+    let mut remaining_order = order.iter();
     for item in patch.iter().filter(|item| item.get(DIRECTIVE).is_none()) {
         let id = id(item, merge_key)?;
         let mut found = false;
-        for candidate in order_ids.by_ref() {
+        for candidate in remaining_order.by_ref() {
             if self::id(candidate, merge_key)? == id {
                 found = true;
                 break;
@@ -283,16 +283,16 @@ fn check_order(patch: &[Value], order: &[Value], merge_key: &str) -> Result<(), 
 fn merge_list(
     old: Vec<Value>,
     patch: Vec<Value>,
-    lookup: &MemberStrategy<'_>,
+    strategy: &FieldStrategy<'_>,
     is_delete_list: bool,
 ) -> Result<Vec<Value>, Error> {
-    if !lookup.is_merged && !is_delete_list {
+    if !strategy.is_merged && !is_delete_list {
         return Ok(patch.into_iter().filter_map(sanitize).collect());
     }
     if old.is_empty() && patch.is_empty() {
         return Ok(old);
     }
-    let merge_key = lookup.merge_key;
+    let merge_key = strategy.merge_key;
     if !all_maps(&old, &patch)? {
         if is_delete_list {
             let deleted: HashSet<String> = patch.iter().map(json::to_string).collect();
@@ -302,18 +302,19 @@ fn merge_list(
                 .collect());
         }
         let mut seen = HashSet::new();
-        let (old_ids, patch_ids) = (ItemPositions::of(&old, "")?, ItemPositions::of(&patch, "")?);
+        let (old_positions, patch_positions) =
+            (ItemPositions::of(&old, "")?, ItemPositions::of(&patch, "")?);
         let both = old.into_iter().chain(patch);
         let merged = both.filter(|v| seen.insert(json::to_string(v))).collect();
-        return order_list(merged, &patch_ids, &old_ids, "");
+        return order_list(merged, &patch_positions, &old_positions, "");
     }
     if merge_key.is_empty() {
         return Err(malformed("cannot merge lists without merge key for struct"));
     }
     let (mut merged, patch) = apply_list_directives(old, patch, merge_key)?;
-    let (old_ids, patch_ids) =
+    let (old_positions, patch_positions) =
         (ItemPositions::of(&merged, merge_key)?, ItemPositions::of(&patch, merge_key)?);
-    let mut positions = old_ids.0.clone();
+    let mut positions = old_positions.0.clone();
     for item in patch {
         match positions.get(&id(&item, merge_key)?) {
             Some(index) => {
@@ -322,7 +323,7 @@ fn merge_list(
                 else {
                     return Err(malformed("expected a map"));
                 };
-                merged[*index] = Value::Object(merge_map(old, patch, lookup.schema)?);
+                merged[*index] = Value::Object(merge_map(old, patch, strategy.schema)?);
             }
             None => {
                 positions.insert(id(&item, merge_key)?, merged.len());
@@ -330,7 +331,7 @@ fn merge_list(
             }
         }
     }
-    order_list(merged, &patch_ids, &old_ids, merge_key)
+    order_list(merged, &patch_positions, &old_positions, merge_key)
 }
 
 /// Applies the `$patch` directives in a list. `delete` removes the matching item and `replace`
@@ -538,15 +539,15 @@ mod tests {
     fn merges_custom_resource_by_schema() {
         let list =
             |key: &str| PatchSchema { merge_key: Some(key.into()), ..PatchSchema::default() };
-        let object = |members: Vec<(&str, PatchSchema)>| PatchSchema {
-            members: members
+        let object = |fields: Vec<(&str, PatchSchema)>| PatchSchema {
+            fields: fields
                 .into_iter()
                 .map(|(name, patch_schema)| (name.into(), patch_schema))
                 .collect(),
             ..PatchSchema::default()
         };
         let containers =
-            PatchSchema { members: BTreeMap::from([("env".into(), list("name"))]), ..list("name") };
+            PatchSchema { fields: BTreeMap::from([("env".into(), list("name"))]), ..list("name") };
         let by_name =
             PatchSchema { additional: Some(Box::new(list(""))), ..PatchSchema::default() };
         let patch_schema =

@@ -36,7 +36,7 @@ pub fn decode(message: &'static Message, bytes: &[u8]) -> Result<Object, Error> 
 ///
 /// # Errors
 /// Fails if the bytes are not a valid message of this type, contain invalid UTF-8, or need more
-/// than [`json::MAX_BYTES`] when decoded.
+/// than [`json::BYTES_MAX`] when decoded.
 pub fn decode_body(message: &'static Message, bytes: &[u8]) -> Result<Object, Error> {
     let text =
         JsonWriter::new(BODY_TEXT_BYTES_MAX, true).write(message, [].iter(), [bytes, &[]])?;

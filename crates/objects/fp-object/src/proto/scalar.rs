@@ -164,8 +164,8 @@ pub fn parse_time(
 
 /// Converts a Unix timestamp to JSON. Returns `null` if RFC 3339 cannot represent its year.
 pub fn time_value(kind: FieldType, seconds: i64, nanos: i32) -> Value {
-    let at = OffsetDateTime::from_unix_timestamp(seconds).ok();
-    let Some(at) = at.filter(|at| (0..=9999).contains(&at.year())) else { return Value::Null };
+    let time = OffsetDateTime::from_unix_timestamp(seconds).ok();
+    let Some(at) = time.filter(|at| (0..=9999).contains(&at.year())) else { return Value::Null };
     if kind == FieldType::Time {
         return time::format(at).into();
     }

@@ -231,13 +231,13 @@ pub fn validate_label_selector(selector: &Object, path: Path<'_>) -> Vec<FieldEr
         }
         let key = expression.text("key");
         out.extend(
-            names::is_qualified_name(key)
+            names::qualified_name_errors(key)
                 .into_iter()
                 .map(|m| FieldError::invalid(path.child("key"), key, m)),
         );
         let values_path = path.child("values");
         for (index, value) in values.iter().enumerate() {
-            let errors = names::is_label_value(value).into_iter();
+            let errors = names::label_value_errors(value).into_iter();
             out.extend(
                 errors.map(|m| FieldError::invalid(values_path.index(index), value.as_str(), m)),
             );

@@ -61,7 +61,7 @@ impl Requirement {
             }
         }
         for (index, value) in values.iter().enumerate() {
-            let messages = names::is_label_value(value);
+            let messages = names::label_value_errors(value);
             if !messages.is_empty() {
                 errors.push(FieldError::invalid(
                     values_path.index(index).key(key),
@@ -110,7 +110,7 @@ impl fmt::Display for Requirement {
 }
 
 pub(super) fn check_key(key: &str, path: Path<'_>) -> Result<(), FieldError> {
-    let messages = names::is_qualified_name(key);
+    let messages = names::qualified_name_errors(key);
     if messages.is_empty() {
         Ok(())
     } else {

@@ -177,7 +177,7 @@ fn validate_service_reference(service: &Object, path: &Path<'_>, errors: &mut Ve
             invalid(format!("segment[{index}] may not be empty"));
             continue;
         }
-        for detail in forms::name_is_dns_subdomain(segment, false) {
+        for detail in forms::validate_subdomain_name(segment, false) {
             invalid(format!("segment[{index}]: {detail}"));
         }
     }
@@ -201,7 +201,7 @@ fn validate_review_versions(
             continue;
         }
         seen.push(version);
-        for detail in forms::is_dns1035_label(version) {
+        for detail in forms::dns1035_label_errors(version) {
             errors.push(FieldError::invalid(path.index(index), version, detail));
         }
     }

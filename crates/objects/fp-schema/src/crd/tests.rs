@@ -411,7 +411,7 @@ fn rejects_huge_schema_quickly() {
     let mut crd = lamps();
     crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"] = Value::Object(wide);
     expect![[r#"
-        spec.validation.openAPIV3Schema: Invalid value: "": must not have more than 20000 properties
+        spec.validation.openAPIV3Schema: Invalid value: "": must not have more than 20000 subschemas
     "#]]
     .assert_eq(&errors(crd));
     // Rejecting the schema should not take much longer than building it.

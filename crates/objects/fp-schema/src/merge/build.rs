@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use fp_object::{Object, Value};
 
 use super::{ComponentLookup, Field, List, ListKind, Map, Node, Scalar, Schema, TypeId};
-use crate::structural::MAX_DEPTH;
+use crate::structural::DEPTH_MAX;
 
 const REF_PREFIX: &str = "#/components/schemas/";
 const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
@@ -76,7 +76,7 @@ impl Builder<'_> {
     /// Builds the type of a nested schema.
     fn child(&mut self, schema: &Value, context: Context) -> TypeId {
         let Some(schema) = schema.as_object() else { return TypeId::DEDUCED };
-        if context.depth > MAX_DEPTH {
+        if context.depth > DEPTH_MAX {
             return TypeId::DEDUCED;
         }
         match reference(schema) {

@@ -9,7 +9,7 @@ use fp_object::{Object, Value};
 
 use super::cel::expressions;
 use super::node::{
-    Additional, Bound, Checks, ListType, MAX_DEPTH, MAX_NODES, Node, Pattern, Rule, RuleSet,
+    Additional, Bound, Checks, DEPTH_MAX, ListType, NODES_MAX, Node, Pattern, Rule, RuleSet,
 };
 use super::types::Types;
 use super::validate::enum_values::EnumValues;
@@ -28,24 +28,24 @@ pub const UNSUPPORTED: [(&str, &str); 7] = [
     ("definitions", "definitions"),
 ];
 
-pub fn compile(schema: &Value, effort: &CompileBudget) -> Result<Node, Error> {
+pub fn compile(schema: &Value, budget: &CompileBudget) -> Result<Node, Error> {
     check_size(schema).map_err(|detail| Error(FieldError::invalid(Path::Root, "", detail)))?;
-    let mut root = compile_node(schema, effort, &Path::Root)?;
-    expressions::compile(&mut root, effort);
+    let mut root = compile_node(schema, budget, &Path::Root)?;
+    expressions::compile(&mut root, budget);
     Ok(root)
 }
 
-/// Checks the schema against [`MAX_DEPTH`] and [`MAX_NODES`] without recursing.
+/// Checks the schema against [`MAX_DEPTH`] and [`NODES_MAX`] without recursing.
 pub fn check_size(schema: &Value) -> Result<(), String> {
     let mut stack = vec![(schema, 1)];
     let mut nodes = 0;
     while let Some((schema, depth)) = stack.pop() {
         nodes += 1;
-        if depth > MAX_DEPTH {
-            return Err(format!("must not be nested deeper than {MAX_DEPTH} levels"));
+        if depth > DEPTH_MAX {
+            return Err(format!("must not be nested deeper than {DEPTH_MAX} levels"));
         }
-        if nodes > MAX_NODES {
-            return Err(format!("must not have more than {MAX_NODES} properties"));
+        if nodes > NODES_MAX {
+            return Err(format!("must not have more than {NODES_MAX} subschemas"));
         }
         for_each_child(schema, &mut |child| stack.push((child, depth + 1)));
     }
@@ -74,7 +74,7 @@ pub fn for_each_child<'a>(schema: &'a Value, f: &mut dyn FnMut(&'a Value)) {
     }
 }
 
-fn compile_node(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
+fn compile_node(schema: &Value, budget: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
     if canceled::is_set() {
         return Err(Error(FieldError::internal(path, "canceled")));
     }
@@ -102,13 +102,13 @@ fn compile_node(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Resu
             let detail = "OpenAPIV3Schema 'items' must be a schema, but is an array";
             return Err(Error(FieldError::invalid(path, "", detail)));
         }
-        node.items = Some(Box::new(compile_node(items, effort, &path.child("items"))?));
+        node.items = Some(Box::new(compile_node(items, budget, &path.child("items"))?));
     }
     if let Some(properties) = schema.get("properties").and_then(Value::as_object) {
         let parent = path.child("properties");
         let mut out = Vec::with_capacity(properties.len());
         for (name, child) in properties {
-            out.push((name.as_str().into(), compile_node(child, effort, &parent.key(name))?));
+            out.push((name.as_str().into(), compile_node(child, budget, &parent.key(name))?));
         }
         out.sort_by(|(a, _): &(Box<str>, Node), (b, _)| a.cmp(b));
         node.properties = out.into();
@@ -117,19 +117,19 @@ fn compile_node(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Resu
         None | Some(Value::Null) => Additional::None,
         Some(Value::Bool(false)) => Additional::Forbidden,
         Some(child @ Value::Object(_)) => {
-            let at = path.child("additionalProperties");
-            Additional::Schema(Box::new(compile_node(child, effort, &at)?))
+            let field_path = path.child("additionalProperties");
+            Additional::Schema(Box::new(compile_node(child, budget, &field_path)?))
         }
         Some(_) => Additional::Any,
     };
-    node.checks = compile_checks(schema, effort, path)?;
+    node.checks = compile_checks(schema, budget, path)?;
     node.has_rules = has_rules(&node);
     Ok(node)
 }
 
 fn compile_checks(
     schema: &Object,
-    effort: &CompileBudget,
+    budget: &CompileBudget,
     path: &Path<'_>,
 ) -> Result<Option<Box<Checks>>, Error> {
     const KEYS: [&str; 16] = [
@@ -160,7 +160,7 @@ fn compile_checks(
     let pattern = match schema.get("pattern").and_then(Value::as_str) {
         None | Some("") => None,
         Some(text) => {
-            let regex = effort.patterns.compile(text).map_err(|detail| {
+            let regex = budget.patterns.compile(text).map_err(|detail| {
                 let detail = format!("must be a valid regular expression, but isn't: {detail}");
                 Error(FieldError::invalid(path.child("pattern"), text, detail))
             })?;
@@ -169,7 +169,7 @@ fn compile_checks(
     };
     let not = match schema.get("not") {
         Some(child @ Value::Object(_)) => {
-            Some(Box::new(compile_nested(child, effort, &path.child("not"))?))
+            Some(Box::new(compile_nested(child, budget, &path.child("not"))?))
         }
         _ => None,
     };
@@ -188,9 +188,9 @@ fn compile_checks(
         enum_values: EnumValues::new(
             schema.get("enum").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default(),
         ),
-        all_of: compile_junctor(schema, "allOf", effort, path)?,
-        any_of: compile_junctor(schema, "anyOf", effort, path)?,
-        one_of: compile_junctor(schema, "oneOf", effort, path)?,
+        all_of: compile_junctor(schema, "allOf", budget, path)?,
+        any_of: compile_junctor(schema, "anyOf", budget, path)?,
+        one_of: compile_junctor(schema, "oneOf", budget, path)?,
         not,
     })))
 }
@@ -198,7 +198,7 @@ fn compile_checks(
 fn compile_junctor(
     schema: &Object,
     key: &str,
-    effort: &CompileBudget,
+    budget: &CompileBudget,
     path: &Path<'_>,
 ) -> Result<Box<[Node]>, Error> {
     let Some(list) = schema.get(key).and_then(Value::as_array) else {
@@ -207,16 +207,16 @@ fn compile_junctor(
     let parent = path.child(key);
     list.iter()
         .enumerate()
-        .map(|(i, child)| compile_nested(child, effort, &parent.index(i)))
+        .map(|(i, child)| compile_nested(child, budget, &parent.index(i)))
         .collect()
 }
 
 /// Compiles a schema inside `allOf`, `anyOf`, `oneOf` or `not`, where CEL rules are forbidden.
-fn compile_nested(schema: &Value, effort: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
-    let node = compile_node(schema, effort, path)?;
+fn compile_nested(schema: &Value, budget: &CompileBudget, path: &Path<'_>) -> Result<Node, Error> {
+    let node = compile_node(schema, budget, path)?;
     if node.has_rules {
-        let at = path.child("x-kubernetes-validations");
-        return Err(Error(FieldError::forbidden(at, "must be empty to be structural")));
+        let field_path = path.child("x-kubernetes-validations");
+        return Err(Error(FieldError::forbidden(field_path, "must be empty to be structural")));
     }
     Ok(node)
 }

@@ -315,7 +315,7 @@ pub fn validate_resource(map: &Object, path: &Path<'_>, errors: &mut Vec<FieldEr
                 errors.push(FieldError::invalid(child_path, "", "must not be empty"));
             }
             Some(Value::String(text)) if key == "kind" => {
-                let detail = names::is_dns1035_label(&text.to_lowercase());
+                let detail = names::dns1035_label_errors(&text.to_lowercase());
                 if !detail.is_empty() {
                     let detail = format!(
                         "may have mixed case, but should otherwise match: {}",
@@ -351,7 +351,7 @@ pub fn validate_resource(map: &Object, path: &Path<'_>, errors: &mut Vec<FieldEr
             errors.extend(object_meta::validate(
                 &decoded,
                 namespaced,
-                names::name_is_path_segment,
+                names::validate_path_segment_name,
                 child_path,
             ));
         }

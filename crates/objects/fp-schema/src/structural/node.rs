@@ -14,9 +14,9 @@ use super::validate::format::Format;
 const OLD_SELF: usize = 1;
 
 /// The maximum nesting depth of a schema.
-pub const MAX_DEPTH: usize = 200;
+pub const DEPTH_MAX: usize = 200;
 /// The maximum number of nodes (properties, items and other subschemas) in one version's schema.
-pub const MAX_NODES: usize = 20_000;
+pub const NODES_MAX: usize = 20_000;
 
 /// A node in the compiled schema tree.
 #[derive(Debug, Default)]
@@ -40,8 +40,8 @@ pub(crate) struct Node {
 
 impl Node {
     pub fn property(&self, name: &str) -> Option<&Node> {
-        let at = self.properties.binary_search_by(|(n, _)| (**n).cmp(name)).ok()?;
-        Some(&self.properties[at].1)
+        let index = self.properties.binary_search_by(|(n, _)| (**n).cmp(name)).ok()?;
+        Some(&self.properties[index].1)
     }
 
     /// Returns the schema of a member, falling back to `additionalProperties`.

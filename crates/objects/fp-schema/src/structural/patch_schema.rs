@@ -12,12 +12,12 @@ pub(super) fn build(node: &Node) -> PatchSchema {
         ListType::Set => Some(Box::default()),
         ListType::Atomic => None,
     };
-    // For a list, `members` describes its items.
+    // For a list, `fields` describes its items.
     let node = node.items.as_deref().unwrap_or(node);
     let non_empty = |node: &Node| Some(build(node)).filter(|s| !s.is_empty());
     PatchSchema {
         merge_key,
-        members: node
+        fields: node
             .properties
             .iter()
             .filter_map(|(name, node)| Some((name.clone(), non_empty(node)?)))

@@ -469,14 +469,14 @@ fn rejects_invalid_schemas() {
         "properties[a].pattern: Invalid value: \"(?=x)\": must be a valid regular expression, but isn't: error parsing regexp: invalid or unsupported Perl syntax: `(?=`",
     );
     let mut deep = json!({"type": "object"});
-    for _ in 0..MAX_DEPTH {
+    for _ in 0..DEPTH_MAX {
         deep = json!({"type": "object", "properties": {"a": deep}});
     }
     check(deep, "<nil>: Invalid value: \"\": must not be nested deeper than 200 levels");
     let wide: Object = (0..100_000).map(|i| (format!("p{i}"), json!({"type": "string"}))).collect();
     check(
         json!({"properties": wide}),
-        "<nil>: Invalid value: \"\": must not have more than 20000 properties",
+        "<nil>: Invalid value: \"\": must not have more than 20000 subschemas",
     );
 }
 

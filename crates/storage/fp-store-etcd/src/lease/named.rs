@@ -170,8 +170,8 @@ impl Shared {
         };
         match self.client.call::<HeaderOnly>(REVOKE, &LeaseRequest { id }).await {
             Ok(response) => {
-                let at = self.accept_header(response.header)?;
-                revisions.extend(self.revisions(n_keys, at));
+                let revision = self.accept_header(response.header)?;
+                revisions.extend(self.revisions(n_keys, revision));
                 Ok(true)
             }
             Err(error) if error.is_lease_not_found() => Ok(expected != Some(LeaseState::Present)),

@@ -140,9 +140,9 @@ mod tests {
                     response.canceled = true;
                     response.compact_revision = at.parse().expect("a revision");
                 }
-                Some(("ended", why)) => {
+                Some(("ended", reason)) => {
                     response.canceled = true;
-                    response.cancel_reason = why.into();
+                    response.cancel_reason = reason.into();
                 }
                 _ if word == "more" => response.fragment = true,
                 _ if word == "created" => response.created = true,
@@ -188,7 +188,7 @@ mod tests {
             let text = match output {
                 AssemblerOutput::Nothing => "nothing".into(),
                 AssemblerOutput::Compacted(at) => format!("compacted {at}"),
-                AssemblerOutput::Canceled(why) => format!("ended: {why}"),
+                AssemblerOutput::Canceled(reason) => format!("ended: {reason}"),
                 AssemblerOutput::Batch(batch) => {
                     let format_event = |e: &Event| {
                         let before = e.previous.as_deref().map(String::from_utf8_lossy);

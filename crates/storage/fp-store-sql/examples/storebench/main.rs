@@ -32,11 +32,11 @@ async fn main() {
     let mut args = std::env::args().skip(1);
     let dir = args.next().unwrap_or_else(|| ".".into());
     let seconds = args.next().and_then(|text| text.parse().ok()).unwrap_or(2.0);
-    let time = Duration::from_secs_f64(seconds);
+    let duration = Duration::from_secs_f64(seconds);
     match args.next().as_deref() {
         None => {}
-        Some("pair") => return pair::run(Path::new(&dir), time).await,
-        Some("steady") => return steady::run(Path::new(&dir), time).await,
+        Some("pair") => return pair::run(Path::new(&dir), duration).await,
+        Some("steady") => return steady::run(Path::new(&dir), duration).await,
         Some("writer") => return pair::write(Path::new(&dir)).await,
         Some(mode) => panic!("unknown mode {mode}"),
     }
@@ -47,36 +47,38 @@ async fn main() {
     }
 }
 
-async fn run(dir: &Path, n_callers: usize, time: Duration) {
+async fn run(dir: &Path, n_callers: usize, duration: Duration) {
     let store = open(dir);
     let (creates, written) = measure(n_callers, |caller| {
         let store = store.clone();
-        tokio::spawn(async move { create(&*store, caller, time).await })
+        tokio::spawn(async move { create(&*store, caller, duration).await })
     })
     .await;
     let mut written = written.into_iter();
     let (updates, _) = measure(n_callers, |_| {
         let (store, written) =
             (store.clone(), written.next().expect("one list of keys per caller"));
-        tokio::spawn(async move { update(&*store, written, time).await })
+        tokio::spawn(async move { update(&*store, written, duration).await })
     })
     .await;
     println!("{n_callers:7}  {creates}   {updates}");
     if n_callers == 1 {
-        let head = cost(async || assert!(store.head().await.is_ok())).await;
-        let get = cost(async || assert!(store.get("/a", Revision::ZERO).await.is_ok())).await;
+        let head = cpu_micros_per_call(async || assert!(store.head().await.is_ok())).await;
+        let get =
+            cpu_micros_per_call(async || assert!(store.get("/a", Revision::ZERO).await.is_ok()))
+                .await;
         println!("         head {head:.2} CPU us, get {get:.2} CPU us");
     }
     store.close().await;
 }
 
-async fn create(store: &dyn Store, caller: usize, time: Duration) -> (usize, WrittenKeys) {
+async fn create(store: &dyn Store, caller: usize, duration: Duration) -> (usize, WrittenKeys) {
     let (start, mut written) = (Instant::now(), Vec::new());
-    while start.elapsed() < time {
+    while start.elapsed() < duration {
         let n = written.len();
         let key = Key::from(format!("/registry/core/configmaps/root/default/{caller}-{n:08}"));
-        let at = put(store, &key, Compare::Absent(key.clone())).await;
-        written.push((key, at));
+        let revision = put(store, &key, Compare::Absent(key.clone())).await;
+        written.push((key, revision));
     }
     (written.len(), written)
 }
@@ -84,13 +86,13 @@ async fn create(store: &dyn Store, caller: usize, time: Duration) -> (usize, Wri
 async fn update(
     store: &dyn Store,
     mut written: WrittenKeys,
-    time: Duration,
+    duration: Duration,
 ) -> (usize, WrittenKeys) {
     let (start, mut n) = (Instant::now(), 0);
-    while start.elapsed() < time {
+    while start.elapsed() < duration {
         let i = n % written.len();
-        let (key, at) = &mut written[i];
-        *at = put(store, key, Compare::At(key.clone(), *at)).await;
+        let (key, revision) = &mut written[i];
+        *revision = put(store, key, Compare::At(key.clone(), *revision)).await;
         n += 1;
     }
     (n, written)
@@ -116,7 +118,7 @@ async fn measure(
 }
 
 /// Measures the average CPU time of a call, in microseconds.
-async fn cost(call: impl AsyncFn()) -> f64 {
+async fn cpu_micros_per_call(call: impl AsyncFn()) -> f64 {
     const CALLS: u32 = 20_000;
     let before = cpu_time();
     for _ in 0..CALLS {

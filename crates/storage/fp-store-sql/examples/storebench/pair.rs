@@ -21,10 +21,10 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub async fn write(dir: &Path) {
     let store = open(dir);
     let key = Key::from("/registry/core/configmaps/root/default/watched");
-    let mut at = put(&*store, &key, Compare::Absent(key.clone())).await;
+    let mut revision = put(&*store, &key, Compare::Absent(key.clone())).await;
     loop {
-        at = put(&*store, &key, Compare::At(key.clone(), at)).await;
-        if writeln!(std::io::stdout(), "{at} {}", now_ns()).is_err() {
+        revision = put(&*store, &key, Compare::At(key.clone(), revision)).await;
+        if writeln!(std::io::stdout(), "{revision} {}", now_ns()).is_err() {
             return;
         }
         tokio::time::sleep(PAUSE).await;
@@ -61,9 +61,9 @@ async fn lag(dir: &Path, time: Duration, busy: bool) {
         tokio::spawn(async move {
             let key = Key::from("/own");
             let (end, mut n) = (Instant::now() + time, 0);
-            let mut at = put(&*store, &key, Compare::Absent(key.clone())).await;
+            let mut revision = put(&*store, &key, Compare::Absent(key.clone())).await;
             while Instant::now() < end {
-                at = put(&*store, &key, Compare::At(key.clone(), at)).await;
+                revision = put(&*store, &key, Compare::At(key.clone(), revision)).await;
                 n += 1;
             }
             n
@@ -86,8 +86,8 @@ async fn lag(dir: &Path, time: Duration, busy: bool) {
     let lag = seen.iter().filter_map(|(at, ns)| Some(ns - ack_times.get(at)?));
     let mut lag: Vec<_> = lag.map(|ns| ns.max(0) as f64 / 1e6).collect();
     lag.sort_by(f64::total_cmp);
-    let at = |part: f64| lag[((lag.len() - 1) as f64 * part) as usize];
-    let (p50, p99, max) = (at(0.5), at(0.99), at(1.0));
+    let percentile = |part: f64| lag[((lag.len() - 1) as f64 * part) as usize];
+    let (p50, p99, max) = (percentile(0.5), percentile(0.99), percentile(1.0));
     let n_own = match writing {
         Some(writing) => writing.await.expect("join the writer"),
         None => 0,

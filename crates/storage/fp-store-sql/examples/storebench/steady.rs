@@ -39,7 +39,7 @@ pub async fn run(dir: &Path, time: Duration) {
             }
         }
         latencies.sort_unstable();
-        let at = |percent: usize| latencies[(latencies.len() - 1) * percent / 100];
+        let percentile = |percent: usize| latencies[(latencies.len() - 1) * percent / 100];
         let rate = latencies.len() as f64 / started.elapsed().as_secs_f64();
         let behind =
             store.head().await.expect("head").0 - store.compacted().await.expect("compacted").0;
@@ -52,9 +52,9 @@ pub async fn run(dir: &Path, time: Duration) {
              {behind} revisions kept; file {} MiB (live and window {expected_mib} MiB), WAL at \
              most {} MiB",
             started.elapsed(),
-            at(50),
-            at(99),
-            at(100),
+            percentile(50),
+            percentile(99),
+            percentile(100),
             file_size(&path.join("state.db")) >> 20,
             wal_max >> 20,
         );

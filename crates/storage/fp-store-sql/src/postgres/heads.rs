@@ -46,6 +46,9 @@ impl HeadReader {
     }
 }
 
-fn unavailable(why: String) -> Error {
-    Error::Unavailable { reason: format!("cannot read the newest revision: {why}"), source: None }
+fn unavailable(reason: String) -> Error {
+    Error::Unavailable {
+        reason: format!("cannot read the newest revision: {reason}"),
+        source: None,
+    }
 }

@@ -30,8 +30,8 @@ const POOLER_ROUNDS: usize = 3;
 pub enum PostgresError {
     #[error(transparent)]
     Dsn(#[from] DsnError),
-    #[error("{dsn} cannot be used: {why}")]
-    Connect { dsn: String, why: String },
+    #[error("{dsn} cannot be used: {reason}")]
+    Connect { dsn: String, reason: String },
     #[error(
         "{dsn} is behind a pooler that shares sessions between transactions: connect to the \
          server directly, or set pool_mode=session"
@@ -43,12 +43,12 @@ pub enum PostgresError {
     )]
     Schema { dsn: String, what: String },
     #[error(
-        "{dsn}: this user is not allowed to set up the database ({why}): grant it CREATE, or \
+        "{dsn}: this user is not allowed to set up the database ({reason}): grant it CREATE, or \
          make it the owner of the kine table"
     )]
-    Permission { dsn: String, why: String },
-    #[error("{dsn}: cannot set up the kine table: {why}")]
-    SetUp { dsn: String, why: String },
+    Permission { dsn: String, reason: String },
+    #[error("{dsn}: cannot set up the kine table: {reason}")]
+    SetUp { dsn: String, reason: String },
     #[error("{dsn}: a transaction has held an uncommitted revision for {} s: terminate backend \
          process {pids}", SETTLE_TIMEOUT.as_secs())]
     Stalled { dsn: String, pids: String },
@@ -80,12 +80,12 @@ pub(crate) async fn open(dsn: Dsn) -> Result<OpenDatabase, PostgresError> {
 }
 
 fn set_up_error(redacted: &str, e: &tokio_postgres::Error) -> PostgresError {
-    let (dsn, why) = (redacted.to_owned(), error_chain(e));
+    let (dsn, reason) = (redacted.to_owned(), error_chain(e));
     match e.code() {
         Some(code) if *code == SqlState::INSUFFICIENT_PRIVILEGE => {
-            PostgresError::Permission { dsn, why }
+            PostgresError::Permission { dsn, reason }
         }
-        _ => PostgresError::SetUp { dsn, why },
+        _ => PostgresError::SetUp { dsn, reason },
     }
 }
 
@@ -117,7 +117,7 @@ pub(crate) async fn connect_or_create(
             _ => false,
         };
         if !is_transient || Instant::now() > deadline {
-            return Err(PostgresError::Connect { dsn: dsn.to_string(), why: error.to_string() });
+            return Err(PostgresError::Connect { dsn: dsn.to_string(), reason: error.to_string() });
         }
         sleep(CONNECT_RETRY_DELAY).await;
     }
@@ -135,9 +135,9 @@ async fn create_database(dsn: &Dsn, tls: &Connector) -> Result<(), PostgresError
     let mut maintenance_dsn = dsn.clone();
     maintenance_dsn.config.dbname("postgres");
     let redacted = dsn.to_string();
-    let create_error = |why: String| PostgresError::Connect {
+    let create_error = |reason: String| PostgresError::Connect {
         dsn: redacted.clone(),
-        why: format!("the database {name} does not exist and cannot be created ({why})"),
+        reason: format!("the database {name} does not exist and cannot be created ({reason})"),
     };
     let (client, _driver) =
         dial(&maintenance_dsn, tls, None).await.map_err(|e| create_error(e.to_string()))?;
@@ -169,7 +169,7 @@ async fn is_pooled(dsn: &Dsn, tls: &Connector, one: &Client) -> Result<bool, Pos
     let redacted = dsn.to_string();
     let (other, _driver) = connect(dsn, tls, None)
         .await
-        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), why: e.to_string() })?;
+        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), reason: e.to_string() })?;
     let probe = async {
         for _ in 0..POOLER_ROUNDS {
             // Use simple queries, because a pooler may not support prepared statements.

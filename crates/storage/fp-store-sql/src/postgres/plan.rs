@@ -478,8 +478,8 @@ mod tests {
             text += &match outcome {
                 Outcome::Committed(revisions) => format!("committed {revisions:?}\n"),
                 Outcome::Failed(rows) => {
-                    let at = |row: &Option<Row>| row.as_ref().map(|row| row.revision.0);
-                    format!("failed {:?}\n", rows.iter().map(at).collect::<Vec<_>>())
+                    let revision_of = |row: &Option<Row>| row.as_ref().map(|row| row.revision.0);
+                    format!("failed {:?}\n", rows.iter().map(revision_of).collect::<Vec<_>>())
                 }
             };
         }

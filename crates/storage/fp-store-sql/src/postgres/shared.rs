@@ -90,7 +90,7 @@ impl Shared {
     }
 
     pub(super) async fn list(&self, query: &ListQuery<'_>) -> Result<Page, Error> {
-        let at = if query.at == Revision::ZERO {
+        let revision = if query.at == Revision::ZERO {
             self.hub.head()?;
             self.wait_for(self.head_reader.newest().await?).await?;
             self.hub.head()?
@@ -103,11 +103,11 @@ impl Shared {
         let limit = i64::try_from(query.limit).ok().filter(|limit| *limit > 0);
         let (session, _permit) = self.acquire_reader().await?;
         let params: [&(dyn tokio_postgres::types::ToSql + Sync); 5] =
-            [&query.prefix, &end, &after, &at.0, &limit.map(|limit| limit.saturating_add(1))];
+            [&query.prefix, &end, &after, &revision.0, &limit.map(|limit| limit.saturating_add(1))];
         let found =
             session.client.query(session.sql(Sql::List), &params).await.map_err(read_error)?;
         let compacted = found.first().map_or(Revision::ZERO, |row| Revision(row.get(0)));
-        check_compacted(at, compacted)?;
+        check_compacted(revision, compacted)?;
         let live = |row: &tokio_postgres::Row| {
             row.get::<_, Option<i64>>(1)?;
             newest_row(row, 1).into_row(&Key::from(row.get::<_, &str>(8)))
@@ -117,7 +117,7 @@ impl Shared {
         if more {
             rows.truncate(query.limit);
         }
-        Ok(Page { rows, revision: at, more })
+        Ok(Page { rows, revision, more })
     }
 
     /// Reads a page of settled events after `cursor`.

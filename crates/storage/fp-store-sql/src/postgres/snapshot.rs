@@ -1,4 +1,4 @@
-//! A read-only snapshot of a PostgreSQL store, which may be in use by servers.
+//! A read-only snapshot of a PostgreSQL store. Servers can keep using the store meanwhile.
 
 use fp_base::{Revision, error_chain};
 use fp_store::{Key, Row};
@@ -17,8 +17,8 @@ use crate::tools::{
 
 const BEGIN: &str = "SET idle_in_transaction_session_timeout = 0; SET statement_timeout = 0; \
      BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
-/// Selects a page of the keys that are live at a revision, limited by rows and bytes. The lease id
-/// is always NULL, because a database written by kine only has TTLs.
+/// Selects a page of the keys that are live at a revision, limited by rows and bytes. It selects
+/// NULL as the lease id, because a database written by kine has no `fp_leased` table.
 const PAGE: &str = "SELECT id, deleted, created, create_revision, lease, value, NULL::bigint, name FROM \
      (SELECT kine.*, sum(octet_length(kine.value)::bigint) OVER (ORDER BY kine.name) \
       - coalesce(octet_length(kine.value), 0) AS bytes_before FROM \
@@ -26,7 +26,7 @@ const PAGE: &str = "SELECT id, deleted, created, create_revision, lease, value, 
        WHERE name >= $1 AND name < $2 AND name > $3 AND id <= $4 AND name <> 'compact_rev_key' \
        ORDER BY name, id DESC) AS newest WHERE deleted = 0 ORDER BY name LIMIT $5) AS live \
       JOIN kine USING (id)) AS page WHERE bytes_before < $6::bigint ORDER BY name";
-const NAMES: &str = "SELECT DISTINCT ON (name) name, deleted, octet_length(value)::bigint \
+const KEY_SIZES: &str = "SELECT DISTINCT ON (name) name, deleted, octet_length(value)::bigint \
      FROM kine WHERE name >= $1 AND name < $2 AND id <= $3 ORDER BY name, id DESC";
 const ALL_ROWS: &str = "SELECT id, name, coalesce(created, 0), coalesce(deleted, 0), \
      coalesce(create_revision, 0), coalesce(prev_revision, 0), coalesce(lease, 0) \
@@ -54,8 +54,12 @@ impl PostgresSnapshot {
         let compacted = client.query_one(text(Sql::Compacted), &[]).await.map_err(read)?.get(0);
         let compacted = Revision(compacted);
         if compacted > head {
-            let why = format!("the store was concurrently compacted to {compacted}: try again");
-            return Err(ToolError::Failed { store: redacted, what: "cannot take a snapshot", why });
+            let reason = format!("the store was concurrently compacted to {compacted}: try again");
+            return Err(ToolError::Failed {
+                store: redacted,
+                what: "cannot take a snapshot",
+                reason,
+            });
         }
         Ok(Self { client, _driver: driver, dsn, head, compacted })
     }
@@ -85,7 +89,8 @@ impl PostgresSnapshot {
     ) -> Result<(), ToolError> {
         let end = range_end(prefix);
         let bounds: [&(dyn tokio_postgres::types::ToSql + Sync); 3] = [&prefix, &end, &self.head.0];
-        let found = self.client.query_raw(NAMES, bounds).await.map_err(|e| self.read_error(&e))?;
+        let found =
+            self.client.query_raw(KEY_SIZES, bounds).await.map_err(|e| self.read_error(&e))?;
         let mut found = std::pin::pin!(found);
         while let Some(row) = found.try_next().await.map_err(|e| self.read_error(&e))? {
             let (name, deleted): (&str, i32) = (row.get(0), row.get(1));
@@ -121,14 +126,14 @@ impl PostgresSnapshot {
         }
     }
 
-    pub async fn usage(&self, n_segments: usize) -> Result<Usage, ToolError> {
+    pub async fn usage(&self, prefix_depth: usize) -> Result<Usage, ToolError> {
         let sizes = "SELECT pg_table_size('kine'), pg_indexes_size('kine'), \
                      pg_database_size(current_database()), \
                      (SELECT count(*) FROM kine)";
         let sizes = self.client.query_one(sizes, &[]).await.map_err(|e| self.read_error(&e))?;
         let number = |i: usize| sizes.get::<_, i64>(i).unsigned_abs();
         let parts = vec![("table", number(0)), ("indexes", number(1)), ("database", number(2))];
-        let mut tally = Tally::new(n_segments);
+        let mut tally = Tally::new(prefix_depth);
         self.for_each_key("", |name, bytes| tally.add(name, bytes)).await?;
         Ok(tally.into_usage(number(3), parts))
     }
@@ -170,7 +175,7 @@ async fn connect_existing(dsn: &Dsn) -> Result<(Client, OwnedTask, u32), ToolErr
     let tls = dsn.connector().map_err(PostgresError::Dsn)?;
     let (client, driver) = connect(dsn, &tls, None)
         .await
-        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), why: e.to_string() })?;
+        .map_err(|e| PostgresError::Connect { dsn: redacted.clone(), reason: e.to_string() })?;
     let find = "SELECT CASE WHEN to_regclass('kine') IS NULL THEN NULL \
                 ELSE pg_get_serial_sequence('kine', 'id')::regclass::oid END";
     let found = client.query_one(find, &[]).await;
@@ -181,5 +186,5 @@ async fn connect_existing(dsn: &Dsn) -> Result<(Client, OwnedTask, u32), ToolErr
 }
 
 pub(crate) fn query_error(dsn: &Dsn, what: &'static str, e: &tokio_postgres::Error) -> ToolError {
-    ToolError::Failed { store: dsn.to_string(), what, why: error_chain(e) }
+    ToolError::Failed { store: dsn.to_string(), what, reason: error_chain(e) }
 }

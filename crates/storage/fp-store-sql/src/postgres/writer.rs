@@ -220,16 +220,16 @@ impl PostgresWriter {
                     Box::pin(self.write(session, vec![write])).await;
                 }
             }
-            Err(CommitError::RolledBack(why, _)) => {
-                tracing::warn!(error = why, "cannot commit to the store");
+            Err(CommitError::RolledBack(reason, _)) => {
+                tracing::warn!(error = reason, "cannot commit to the store");
                 for write in writes {
-                    drop(write.reply.send(Err(rolled_back(&why))));
+                    drop(write.reply.send(Err(rolled_back(&reason))));
                 }
             }
-            Err(CommitError::Unknown(why)) => {
-                tracing::warn!(error = why, "no response to a commit, its outcome is unknown");
+            Err(CommitError::Unknown(reason)) => {
+                tracing::warn!(error = reason, "no response to a commit, its outcome is unknown");
                 for write in writes {
-                    drop(write.reply.send(Err(Error::Unknown(Some(why.clone().into())))));
+                    drop(write.reply.send(Err(Error::Unknown(Some(reason.clone().into())))));
                 }
             }
         }
@@ -412,8 +412,8 @@ impl PostgresWriter {
                 Err("PostgreSQL is not responding".to_owned())
             }
         };
-        if let Err(why) = followed {
-            tracing::warn!(error = why, "cannot read commits by other processes");
+        if let Err(reason) = followed {
+            tracing::warn!(error = reason, "cannot read commits by other processes");
         }
         let now = Instant::now();
         if self.settled > before && !notified {
@@ -585,8 +585,8 @@ impl PostgresWriter {
         }
         match self.delete_expired(session, &ids, &leases).await {
             Ok(()) => self.poll_if_due(session).await,
-            Err(CommitError::RolledBack(why, _) | CommitError::Unknown(why)) => {
-                tracing::warn!(error = why, "cannot delete expired keys");
+            Err(CommitError::RolledBack(reason, _) | CommitError::Unknown(reason)) => {
+                tracing::warn!(error = reason, "cannot delete expired keys");
                 let retry_at = now + EXPIRE_RETRY;
                 ids.iter().for_each(|id| self.expiry.schedule_row(*id, retry_at));
                 leases.iter().for_each(|(id, expires_ms)| {
@@ -645,8 +645,8 @@ impl PostgresWriter {
             }
             Err(failure) => {
                 let to_store_error = |failure: &CommitError| match failure {
-                    CommitError::RolledBack(why, _) => rolled_back(why),
-                    CommitError::Unknown(why) => Error::Unknown(Some(why.clone().into())),
+                    CommitError::RolledBack(reason, _) => rolled_back(reason),
+                    CommitError::Unknown(reason) => Error::Unknown(Some(reason.clone().into())),
                 };
                 tracing::warn!(error = %to_store_error(&failure), "cannot compact the store");
                 self.compactor.record_failure(&|| to_store_error(&failure), now);

@@ -112,7 +112,7 @@ impl SqliteSnapshot {
         })
     }
 
-    pub fn usage(&self, n_segments: usize) -> Result<Usage, ToolError> {
+    pub fn usage(&self, prefix_depth: usize) -> Result<Usage, ToolError> {
         let file_size = |suffix: &str| {
             let mut path = self.path.as_os_str().to_owned();
             path.push(suffix);
@@ -130,7 +130,7 @@ impl SqliteSnapshot {
                 ("pages", number("page_count")? * page_bytes),
                 ("freePages", number("freelist_count")? * page_bytes),
             ];
-            let mut tally = Tally::new(n_segments);
+            let mut tally = Tally::new(prefix_depth);
             let mut sizes = conn.prepare(SIZES)?;
             let mut found = sizes.query([])?;
             let (mut name, mut n_rows) = (String::new(), 0);

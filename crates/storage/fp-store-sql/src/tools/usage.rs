@@ -24,18 +24,18 @@ pub struct PrefixUsage {
 
 /// Sums up the sizes of live keys by prefix.
 pub struct Tally {
-    n_segments: usize,
+    prefix_depth: usize,
     by_prefix: BTreeMap<String, (u64, u64)>,
 }
 
 impl Tally {
     /// Creates a tally that groups keys by their first `n_segments` segments.
-    pub fn new(n_segments: usize) -> Self {
-        Self { n_segments, by_prefix: BTreeMap::new() }
+    pub fn new(prefix_depth: usize) -> Self {
+        Self { prefix_depth, by_prefix: BTreeMap::new() }
     }
 
     pub fn add(&mut self, key: &str, value_bytes: u64) {
-        let prefix = first_segments(key, self.n_segments);
+        let prefix = first_segments(key, self.prefix_depth);
         if !self.by_prefix.contains_key(prefix) {
             self.by_prefix.insert(prefix.to_owned(), (0, 0));
         }

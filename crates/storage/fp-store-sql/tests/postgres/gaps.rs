@@ -106,13 +106,13 @@ async fn gaps_lose_no_events_under_load() {
         }
     }
     lags.sort_unstable();
-    let at = |percent: usize| lags[(lags.len() - 1) * percent / 100];
+    let percentile = |percent: usize| lags[(lags.len() - 1) * percent / 100];
     println!(
         "{} writes in {secs} s, watch lag on another store: p50 {:?}, p99 {:?}, max {:?}",
         written.len(),
-        at(50),
-        at(99),
-        at(100)
+        percentile(50),
+        percentile(99),
+        percentile(100)
     );
     let n_rows =
         raw_client(&url).await.query_one("SELECT count(*) FROM kine", &[]).await.expect("count");

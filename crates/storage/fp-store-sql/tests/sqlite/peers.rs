@@ -197,9 +197,10 @@ async fn a_lease_outlives_its_writer() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let [one, two] = open_two(dir.path());
     let value = Bytes::from_static(b"x");
-    let at = write(&one, Op::Put { key: "/l".into(), value, lifetime: Lifetime::secs(1) }).await;
+    let revision =
+        write(&one, Op::Put { key: "/l".into(), value, lifetime: Lifetime::secs(1) }).await;
     one.close().await;
-    let mut watcher = two.watch("/l", at.next()).await.expect("watch");
+    let mut watcher = two.watch("/l", revision.next()).await.expect("watch");
     let batch = next(&mut watcher).await;
     assert_eq!(batch.expect("next").events[0].kind, EventKind::Deleted);
 }

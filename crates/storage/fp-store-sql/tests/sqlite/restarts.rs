@@ -98,11 +98,11 @@ async fn ttls_keep_running_across_restarts() {
             Op::Put { key: key.into(), value, lifetime: Lifetime::secs(secs) }
         };
         let store = open(&path);
-        let at = write(&store, leased("/leased", secs)).await;
+        let revision = write(&store, leased("/leased", secs)).await;
         store.close().await;
         edit(&path, sql);
         let store = open(&path);
-        wait_until_deleted(&store, at, sql).await;
+        wait_until_deleted(&store, revision, sql).await;
         store.close().await;
         let conn = Connection::open(&path).expect("open");
         let n: i64 =

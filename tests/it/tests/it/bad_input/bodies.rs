@@ -35,7 +35,7 @@ fn rejects_yaml_alias_bombs() {
         });
         // The server has to read 1 MiB of this body before it reaches the aliases.
         let cpu_ms = if what == "strings" { 30 } else { 10 };
-        cost.assert_below(&format!("alias bomb of {what}"), cpu_ms, PEAK_MIB);
+        cost.assert_within_slack(&format!("alias bomb of {what}"), cpu_ms, PEAK_MIB);
     }
 }
 
@@ -46,7 +46,7 @@ fn rejects_oversized_bodies() {
     let cost = fixture.check_and_measure("3 MiB + 1", "413 [RequestEntityTooLarge]", || {
         fixture.send_body("POST", CONFIG_MAPS, JSON, vec![b' '; LIMIT + 1])
     });
-    cost.assert_below("3 MiB + 1", 100, PEAK_MIB);
+    cost.assert_within_slack("3 MiB + 1", 100, PEAK_MIB);
     // A body exactly at the limit is read in full, and then fails to parse.
     fixture.check(
         "3 MiB",
@@ -59,7 +59,7 @@ fn rejects_oversized_bodies() {
             raw.write(&fixture.head("POST", &format!("Content-Length: {length}\r\n")));
             raw.read_response()
         });
-        cost.assert_below(&format!("Content-Length {length}"), 10, PEAK_MIB);
+        cost.assert_within_slack(&format!("Content-Length {length}"), 10, PEAK_MIB);
     }
     let cost = fixture.check_and_measure("endless chunks", "413 [RequestEntityTooLarge]", || {
         let mut raw = fixture.server.connect("http/1.1");
@@ -73,7 +73,7 @@ fn rejects_oversized_bodies() {
         }
         raw.read_response()
     });
-    cost.assert_below("endless chunks", 100, PEAK_MIB);
+    cost.assert_within_slack("endless chunks", 100, PEAK_MIB);
     // The limit also applies to PATCH and DELETE.
     let patch =
         fixture.send_body("PATCH", &format!("{CONFIG_MAPS}/x"), MERGE, vec![b' '; LIMIT + 1]);
@@ -230,7 +230,7 @@ fn rejects_invalid_and_out_of_range_numbers() {
             let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
                 post(&format!("\"{field}\":{number}"))
             });
-            cost.assert_below(what, 10, PEAK_MIB);
+            cost.assert_within_slack(what, 10, PEAK_MIB);
         }
     }
     for text in ["\"n\":9223372036854775808", "\"n\":-9223372036854775809", "\"i\":2147483648"] {
@@ -299,7 +299,7 @@ fn rejects_malformed_protobuf() {
         let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
             fixture.send_body("POST", CONFIG_MAPS, PROTOBUF, &body)
         });
-        cost.assert_below(what, 10, PEAK_MIB);
+        cost.assert_within_slack(what, 10, PEAK_MIB);
     }
     // An empty message is an object without a name.
     fixture.check(
@@ -331,7 +331,7 @@ fn rejects_malformed_protobuf() {
     let cost = fixture.check_and_measure("10,000 schemas", "400 [BadRequest]", || {
         fixture.send_body("POST", CRDS, PROTOBUF, &body)
     });
-    cost.assert_below("10,000 nested schemas", 10, PEAK_MIB);
+    cost.assert_within_slack("10,000 nested schemas", 10, PEAK_MIB);
     fixture.create_widget_crd(json!({"type": "object"}));
     let response =
         fixture.send_body("POST", WIDGETS, PROTOBUF, envelope("example.dev/v1", "Widget", b""));
@@ -378,7 +378,7 @@ fn rejects_unsupported_media_types() {
         let cost = fixture.check_and_measure("a gzip bomb", "400 [BadRequest]", || {
             fixture.send("POST", CONFIG_MAPS, &headers, &bomb)
         });
-        cost.assert_below("gzip bomb", 10, PEAK_MIB);
+        cost.assert_within_slack("gzip bomb", 10, PEAK_MIB);
     }
 }
 
@@ -403,7 +403,7 @@ fn rejects_bodies_with_too_many_small_values() {
             assert!(matches!(response.code, 400 | 413), "{value}: {}", response.code_and_reason());
             // Allow twice the memory limit for parsed values, and as much time as an accepted body
             // takes.
-            cost.assert_below(
+            cost.assert_within_slack(
                 &format!("{value} as {media}: {}", response.code_and_reason()),
                 500,
                 32,
@@ -419,7 +419,7 @@ fn rejects_bodies_with_too_many_small_values() {
     let cost = fixture.check_and_measure("400,000 duplicates", "400 [BadRequest]", || {
         fixture.send_body("POST", &format!("{WIDGETS}?fieldValidation=Strict"), JSON, &body)
     });
-    cost.assert_below("400,000 duplicates in 2,400 levels", 100, PEAK_MIB);
+    cost.assert_within_slack("400,000 duplicates in 2,400 levels", 100, PEAK_MIB);
 }
 
 impl Fixture {

@@ -15,7 +15,7 @@ fn assert_response(fixture: &Fixture, what: &str, schema: &Value, want: &str) {
     let body = crd("widgets", schema).to_string();
     let cost = fixture
         .check_and_measure(what, want, || fixture.send_body("POST", CRDS, JSON, body.as_bytes()));
-    cost.assert_below(what, CPU_MS, PEAK_MIB);
+    cost.assert_within_slack(what, CPU_MS, PEAK_MIB);
 }
 
 fn object(properties: Value) -> Value {
@@ -144,11 +144,11 @@ fn largest_accepted_schema_has_bounded_cost() {
         created
     });
     assert_eq!(created.code, 201, "{}", created.text());
-    cost.assert_below("18,000 accepted properties", 500, 64);
+    cost.assert_within_slack("18,000 accepted properties", 500, 64);
     let object = widget("w", &json!({"p1": "a", "unknown": 1}));
     let (created, cost) = fixture.server.measure(|| fixture.post(WIDGETS, &object));
     assert_eq!(created.json()["spec"], json!({"p1": "a"}));
-    cost.assert_below("one of 18,000 properties", 10, PEAK_MIB);
+    cost.assert_within_slack("one of 18,000 properties", 10, PEAK_MIB);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn rejects_thousands_of_invalid_versions_and_columns() {
     let cost = fixture.check_and_measure("5,000 versions", "422 [Invalid]", || {
         fixture.send_body("POST", CRDS, JSON, &body)
     });
-    cost.assert_below("5,000 versions, all stored", CPU_MS, PEAK_MIB);
+    cost.assert_within_slack("5,000 versions, all stored", CPU_MS, PEAK_MIB);
     let columns: Vec<Value> = (0..5_000)
         .map(|n| json!({"name": format!("c{n}"), "type": "x", "jsonPath": ".spec"}))
         .collect();
@@ -171,7 +171,7 @@ fn rejects_thousands_of_invalid_versions_and_columns() {
     let cost = fixture.check_and_measure("5,000 columns", "422 [Invalid]", || {
         fixture.send_body("POST", CRDS, JSON, &body)
     });
-    cost.assert_below("5,000 columns with an invalid type", CPU_MS, PEAK_MIB);
+    cost.assert_within_slack("5,000 columns with an invalid type", CPU_MS, PEAK_MIB);
 }
 
 #[test]
@@ -226,5 +226,5 @@ fn rejects_invalid_and_expensive_patterns() {
     let cost = fixture.check_and_measure("catastrophic backtracking", "422 [Invalid]", || {
         fixture.send_body("POST", WIDGETS, JSON, &slow)
     });
-    cost.assert_below("catastrophic backtracking", CPU_MS, PEAK_MIB);
+    cost.assert_within_slack("catastrophic backtracking", CPU_MS, PEAK_MIB);
 }

@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::*;
 
-/// The nesting limit. Must match `fp_object::json::MAX_DEPTH`.
-const MAX_DEPTH: usize = 2_500;
+/// The nesting limit. Must match `fp_object::json::DEPTH_MAX`.
+const DEPTH_MAX: usize = 2_500;
 
 fn nested_lists(levels: usize) -> String {
     "[".repeat(levels) + &"]".repeat(levels)
@@ -45,7 +45,7 @@ fn rejects_deeply_nested_bodies() {
             let cost = fixture.check_and_measure(what, "400 [BadRequest]", || {
                 fixture.send_body("POST", target, media, &body)
             });
-            cost.assert_below(what, 100, PEAK_MIB);
+            cost.assert_within_slack(what, 100, PEAK_MIB);
         }
     }
     let created = fixture.post(WIDGETS, &widget("deep", &json!({"a": 1})));
@@ -78,8 +78,8 @@ fn rejects_patches_whose_result_is_too_deep() {
     let created = fixture.post(WIDGETS, &widget("deep", &json!({})));
     assert_eq!(created.code, 201, "{}", created.text());
     let target = format!("{WIDGETS}/deep");
-    let part = nested_maps(MAX_DEPTH - 10);
-    let deep_path = "/a".repeat(MAX_DEPTH - 20);
+    let part = nested_maps(DEPTH_MAX - 10);
+    let deep_path = "/a".repeat(DEPTH_MAX - 20);
     let add =
         |path: &str, value: &str| format!(r#"{{"op":"add","path":"{path}","value":{value}}}"#);
     let twice = format!("[{},{}]", add("/spec/a", &part), add(&format!("/spec{deep_path}"), &part));
@@ -114,7 +114,7 @@ fn object_at_the_depth_limit_supports_all_verbs() {
     fixture
         .create_widget_crd(json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true}));
     // The object and its spec account for two levels.
-    let deepest = [nested_lists(MAX_DEPTH - 2), nested_maps(MAX_DEPTH - 2)];
+    let deepest = [nested_lists(DEPTH_MAX - 2), nested_maps(DEPTH_MAX - 2)];
     let object = |name: &str, value: &str| {
         format!(
             r#"{{"apiVersion":"example.dev/v1","kind":"Widget","metadata":{{"name":"{name}"}},"spec":{{"v":{value}}}}}"#

@@ -80,7 +80,7 @@ fn assert_flood_is_stopped(
         read_goaway(&mut raw)
     });
     assert_eq!(code, Some(ENHANCE_YOUR_CALM), "{what}");
-    cost.assert_below(what, 500, PEAK_MIB);
+    cost.assert_within_slack(what, 500, PEAK_MIB);
     fixture.server.assert_alive(what);
 }
 

@@ -43,8 +43,8 @@ fn ignores_spoofed_front_proxy_headers() {
         assert_eq!(review["status"]["userInfo"]["username"], "kcp-admin", "{review}");
         assert!(!review.to_string().contains("masters"), "{review}");
     }
-    // `Connection` lists hop-by-hop headers for removal. Listing the credentials must not remove
-    // them, and listing the spoofed headers must not make them trusted.
+    // `Connection` lists hop-by-hop headers for removal. Listing the spoofed headers must not
+    // make them trusted.
     let hop_by_hop = [("Connection", "X-Remote-User, X-Remote-Group")];
     let all: Vec<_> = spoofed.iter().chain(&hop_by_hop).copied().collect();
     fixture.check("hop-by-hop headers", &fixture.send("GET", SYSTEM, &all, b""), "403 [Forbidden]");
@@ -66,7 +66,7 @@ fn impersonation_cannot_escalate_privileges() {
             vec![someone, ("Impersonate-Group", "a"), ("Impersonate-Group", "system:masters")],
         ),
         (
-            "a workspace's admins",
+            "logical cluster admins",
             vec![someone, ("Impersonate-Group", "system:kcp:logical-cluster-admin")],
         ),
         (

@@ -60,7 +60,7 @@ fn handles_invalid_and_huge_label_selectors() {
         let target = format!("{CONFIG_MAPS}?limit=500&labelSelector={selector}");
         let (response, cost) = fixture.server.measure(|| fixture.get(&target));
         assert_eq!(response.code, 200, "{what}: {}", response.text());
-        cost.assert_below(what, 100, PEAK_MIB);
+        cost.assert_within_slack(what, 100, PEAK_MIB);
         let items = response.json()["items"].as_array().map_or(0, Vec::len);
         // The root CA's ConfigMap has no labels.
         assert!((expected..=expected + 2).contains(&items), "{what}: {items}");
@@ -75,15 +75,15 @@ fn rejects_oversized_request_heads() {
     let cost = fixture.check_and_measure("a request line", "431", || {
         fixture.get(&format!("{CONFIG_MAPS}?labelSelector={mib}"))
     });
-    cost.assert_below("a request line of 1 MiB", 30, PEAK_MIB);
+    cost.assert_within_slack("a request line of 1 MiB", 30, PEAK_MIB);
     let cost = fixture.check_and_measure("a header", "431", || {
         fixture.send("GET", CONFIG_MAPS, &[("X-Long", &mib)], b"")
     });
-    cost.assert_below("a header of 1 MiB", 30, PEAK_MIB);
+    cost.assert_within_slack("a header of 1 MiB", 30, PEAK_MIB);
     let many = vec![("X-Many", "x"); 100_000];
     let cost = fixture
         .check_and_measure("many headers", "431", || fixture.send("GET", CONFIG_MAPS, &many, b""));
-    cost.assert_below("100,000 headers", 10, PEAK_MIB);
+    cost.assert_within_slack("100,000 headers", 10, PEAK_MIB);
     // A large header that is still within the limit.
     let half = "x".repeat(1 << 19);
     let response = fixture.send("GET", CONFIG_MAPS, &[("X-Long", &half)], b"");

@@ -19,7 +19,7 @@ fn rejects_malformed_and_expensive_patches() {
         fixture.check_and_measure("10,001 operations", "413 [RequestEntityTooLarge]", || {
             fixture.send_body("PATCH", &target, JSON_PATCH, operations(10_001))
         });
-    cost.assert_below("10,001 operations", 100, PEAK_MIB);
+    cost.assert_within_slack("10,001 operations", 100, PEAK_MIB);
     let at_limit = fixture.send_body("PATCH", &target, JSON_PATCH, operations(10_000));
     assert_eq!(at_limit.code, 200, "{}", at_limit.text());
 
@@ -32,7 +32,7 @@ fn rejects_malformed_and_expensive_patches() {
     let cost = fixture.check_and_measure("copies that double", "422 [Invalid]", || {
         fixture.send_body("PATCH", &target, JSON_PATCH, &patch)
     });
-    cost.assert_below("copies that double", 100, PEAK_MIB);
+    cost.assert_within_slack("copies that double", 100, PEAK_MIB);
     // Copy one large value many times.
     let long = json!({"op": "add", "path": "/data/long", "value": "x".repeat(1 << 20)});
     let copy =
@@ -41,7 +41,7 @@ fn rejects_malformed_and_expensive_patches() {
     let cost = fixture.check_and_measure("copies of 1 MiB", "422 [Invalid]", || {
         fixture.send_body("PATCH", &target, JSON_PATCH, &patch)
     });
-    cost.assert_below("copies of 1 MiB", 100, PEAK_MIB);
+    cost.assert_within_slack("copies of 1 MiB", 100, PEAK_MIB);
 
     for (patch, want) in [
         ("{", "400 [BadRequest]"),

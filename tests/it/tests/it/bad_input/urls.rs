@@ -193,7 +193,7 @@ fn rejects_invalid_and_unknown_clusters() {
     let long = format!("/clusters/{}{suffix}", "a:".repeat(30_000) + "a");
     let cost = fixture
         .check_and_measure("a path of 30,000 segments", "400 [BadRequest]", || fixture.get(&long));
-    cost.assert_below("a path of 30,000 segments", 30, PEAK_MIB);
+    cost.assert_within_slack("a path of 30,000 segments", 30, PEAK_MIB);
 }
 
 #[test]

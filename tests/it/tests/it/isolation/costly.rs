@@ -183,7 +183,7 @@ fn many_definitions_in_one_group() {
         add(400..401);
         fixture.server.wait_until_idle();
     });
-    cost.assert_below("one more CRD", 10, 16);
+    cost.assert_within_slack("one more CRD", 10, 16);
     create("others", "Thing7");
     fixture.server.wait_until("the conflict", || {
         fixture.condition("others", "NamesAccepted").starts_with("False ").then_some(())

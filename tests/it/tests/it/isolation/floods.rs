@@ -32,23 +32,27 @@ pub fn floods() -> Vec<Flood> {
         format!("{method} /clusters/{url} HTTP/1.1\r\nHost: localhost\r\n{token}{rest}")
     };
     let maps = format!("root:alice/{CONFIG_MAPS}");
-    let length = format!("Content-Type: {JSON}\r\nContent-Length: {BODY_BYTES}\r\n\r\n");
+    let body_headers = format!("Content-Type: {JSON}\r\nContent-Length: {BODY_BYTES}\r\n\r\n");
     let body = |user| {
-        let head = request("POST", &maps, user, &length);
+        let head = request("POST", &maps, user, &body_headers);
         [head.into_bytes(), vec![b' '; BODY_BYTES - 1]].concat()
     };
     let read = |query: &str, accept: &str| {
         let rest = format!("Accept: {accept}\r\n\r\n");
         request("GET", &format!("{maps}{query}"), Some("alice"), &rest).into_bytes()
     };
-    let long = format!("X-Filler: {}\r\n", "x".repeat(1000)).repeat(1000);
+    let filler_headers = format!("X-Filler: {}\r\n", "x".repeat(1000)).repeat(1000);
     let protobuf = "application/vnd.kubernetes.protobuf";
     let flood = |name, peak_mib, payload| Flood { name, payload, peak_mib };
     vec![
         flood("anonymous bodies", 100, body(None)),
         flood("bodies of a user who may not write", 100, body(Some("bob"))),
         flood("bodies of a user who may write", 150, body(Some("alice"))),
-        flood("unfinished request heads", 64, request("GET", "root", None, &long).into_bytes()),
+        flood(
+            "unfinished request heads",
+            64,
+            request("GET", "root", None, &filler_headers).into_bytes(),
+        ),
         flood("lists", 100, read("", JSON)),
         flood("protobuf lists", 100, read("", protobuf)),
         flood("YAML lists", 100, read("", "application/yaml")),
@@ -105,11 +109,11 @@ impl Drop for StopOnDrop<'_> {
 fn floods_use_bounded_memory() {
     let fixture = Fixture::start();
     fill(&fixture);
-    for kind in floods() {
+    for flood in floods() {
         let ((), cost) = fixture.server.measure(|| {
-            run_flood(&fixture, &kind, N_CLIENTS, || fixture.assert_unharmed(kind.name));
+            run_flood(&fixture, &flood, N_CLIENTS, || fixture.assert_unharmed(flood.name));
         });
-        cost.assert_peak(kind.name, kind.peak_mib);
+        cost.assert_peak(flood.name, flood.peak_mib);
     }
     // A streamed list must still be complete.
     let url = format!("root:alice/{CONFIG_MAPS}");
@@ -124,7 +128,8 @@ fn floods_use_bounded_memory() {
 fn rejecting_a_large_body_keeps_the_connection_usable() {
     let fixture = Fixture::start();
     let kinds = floods();
-    let rejected = kinds.iter().find(|kind| kind.name.contains("may not write")).expect("a flood");
+    let rejected =
+        kinds.iter().find(|flood| flood.name.contains("may not write")).expect("a flood");
     let mut raw = fixture.server.connect("http/1.1");
     for _ in 0..2 {
         raw.write(&rejected.payload);
@@ -140,7 +145,7 @@ fn paged_lists_of_one_user_do_not_block_each_other() {
     let maps = format!("root:alice/{CONFIG_MAPS}?limit=12");
     let first = fixture.send("alice", "GET", &maps, JSON, &Value::Null).json();
     let next = format!("{maps}&continue={}", first["metadata"]["continue"].as_str().expect("more"));
-    // Now the second page is at an old revision.
+    // Advance the revision, so that the second page is read at an old one.
     fixture.send("bob", "DELETE", &format!("root:bob/{CONFIG_MAPS}/mine"), JSON, &Value::Null);
     let list = |page: &String| {
         assert_eq!(fixture.send("alice", "GET", page, JSON, &Value::Null).code, 200)

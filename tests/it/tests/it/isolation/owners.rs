@@ -23,7 +23,7 @@ fn many_owners_have_bounded_cost() {
     let message = "metadata.ownerReferences: Too many: 20000: must have at most 1000 items";
     assert_eq!(rejected.code, 422, "{}", rejected.text());
     assert!(rejected.error_summary().contains(message), "{}", rejected.error_summary());
-    cost.assert_below("20,000 owners", 100, 200);
+    cost.assert_within_slack("20,000 owners", 100, 200);
 
     // Include one owner that exists, so that the object isn't collected.
     let keeper = json!({"metadata": {"name": "keeper"}});
@@ -50,7 +50,7 @@ fn many_owners_have_bounded_cost() {
         }
         std::thread::sleep(Duration::from_millis(200));
     });
-    cost.assert_below("1,000 owners, written three times", 100, 50);
+    cost.assert_within_slack("1,000 owners, written three times", 100, 50);
     fixture.assert_unharmed("many owners");
 }
 
@@ -99,7 +99,7 @@ fn ownership_cycle_is_cheap() {
         assert_eq!(fixture.send("alice", "DELETE", &cycle, JSON, &options).code, 200);
         std::thread::sleep(Duration::from_secs(1));
     });
-    cost.assert_below("a cycle of 60 owners", 50, 50);
+    cost.assert_within_slack("a cycle of 60 owners", 50, 50);
     fixture.assert_unharmed("an ownership cycle");
     let url = "root/apis/tenancy.kcp.io/v1alpha1/workspaces/alice";
     fixture.send("kcp-admin", "DELETE", url, JSON, &Value::Null);

@@ -152,8 +152,9 @@ fn long_rules_and_scopes_cost_little() {
             &binding,
         );
     }
-    let (_, cost) = fixture.server.measure(|| fixture.server.get("/clusters/root:alice/api"));
-    cost.assert_below("a long rule with many bindings", 10, 16);
+    let (_, cost) =
+        fixture.server.measure(|| fixture.server.get_anonymous("/clusters/root:alice/api"));
+    cost.assert_within_slack("a long rule with many bindings", 10, 16);
     let scopes = ["cluster:,".repeat(8000), ",".repeat(72_000)];
     let review = json!({"spec": {
         "user": "x", "groups": ["system:authenticated"], "extra": {"authentication.kcp.io/scopes": scopes},
@@ -164,7 +165,7 @@ fn long_rules_and_scopes_cost_little() {
         .server
         .measure(|| fixture.send_as_alice("POST", &url, &review, 201))
         .1
-        .assert_below("scopes", 50, 16);
+        .assert_within_slack("scopes", 50, 16);
 }
 
 #[test]

@@ -135,7 +135,7 @@ fn a_leader_that_was_paused_past_its_lease_writes_nothing() {
         });
         std::thread::sleep(delay);
         leader.pause();
-        let n_before = count_in_log(leader, "the writer's epoch is over");
+        let n_before = count_in_log(leader, "this server is no longer the leader");
         let deadline = Instant::now() + TAKEOVER_TIMEOUT;
         while count_in_log(follower, "\"started leading\"") == n_led && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(20));
@@ -158,7 +158,7 @@ fn a_leader_that_was_paused_past_its_lease_writes_nothing() {
         assert_eq!(pair.keys_until_next_epoch(before), [""; 0], "round {round}");
         follower.resume();
         names.iter().for_each(|name| await_ready(follower, name));
-        n_rejected += count_in_log(leader, "the writer's epoch is over") - n_before;
+        n_rejected += count_in_log(leader, "this server is no longer the leader") - n_before;
         n_good += 1;
     }
     println!("{n_good} rounds, {n_skipped} skipped, {n_rejected} writes rejected, none stale");

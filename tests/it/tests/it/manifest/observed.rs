@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use fp_roll::manifest::{Codec, FORMAT, Manifest, Program, VERSION, hash};
+use fp_roll::manifest::{FORMAT, Manifest, Program, StorageFormat, VERSION, hash};
 use it::Server;
 use serde_json::{Map, Value};
 
@@ -88,7 +88,7 @@ impl BootstrapContent {
     /// Builds the manifest, reading each resource's encoding from the SQLite `file`. The server
     /// must be stopped.
     pub fn into_manifest(self, file: &Path, program: Program, table: u64) -> Manifest {
-        let mut resources: BTreeMap<String, Codec> = BTreeMap::new();
+        let mut resources: BTreeMap<String, StorageFormat> = BTreeMap::new();
         for definition in &self.definitions {
             let spec = &definition["spec"];
             let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -96,7 +96,7 @@ impl BootstrapContent {
             let storage = versions.iter().find(|version| version["storage"] == true);
             let version = text(&storage.expect("one version is stored")["name"]);
             let name = format!("{}.{}", text(&spec["names"]["plural"]), text(&spec["group"]));
-            resources.insert(name, Codec { version, codec: "json".into() });
+            resources.insert(name, StorageFormat { version, codec: "json".into() });
         }
         for (key, value) in rows(file) {
             let Some((name, codec)) = resource_and_codec(&key, &value) else { continue };
@@ -141,7 +141,7 @@ fn rows(file: &Path) -> Vec<(String, Vec<u8>)> {
 }
 
 /// Returns a row's resource name and encoding, or `None` if the key doesn't belong to an object.
-fn resource_and_codec(key: &str, value: &[u8]) -> Option<(String, Codec)> {
+fn resource_and_codec(key: &str, value: &[u8]) -> Option<(String, StorageFormat)> {
     let mut parts = key.strip_prefix("/registry/")?.split('/');
     let (group, resource) = (parts.next()?, parts.next()?);
     let name = if group == "core" { resource.into() } else { format!("{resource}.{group}") };
@@ -153,5 +153,5 @@ fn resource_and_codec(key: &str, value: &[u8]) -> Option<(String, Codec)> {
         (object["apiVersion"].as_str().expect("a version").to_owned(), "json")
     };
     let version = api_version.rsplit('/').next().unwrap_or_default().to_owned();
-    Some((name, Codec { version, codec: codec.into() }))
+    Some((name, StorageFormat { version, codec: codec.into() }))
 }

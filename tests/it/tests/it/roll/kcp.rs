@@ -1,6 +1,7 @@
 //! Rolls from Ferroplane to Go kcp, between Go kcp slots and back, all on the same data. These
 //! tests require `KCP_BIN`.
 
+use std::io::Write;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -20,22 +21,22 @@ fn a_go_kcp_takes_over_and_hands_back() {
     let Some(kcp) = go_kcp_flag("roll to a Go kcp") else { return };
     let fixture = Fixture::with_slot(&[]);
     fixture.create_workspace("ours");
-    let ferroplane = format!("--to={}", it::binary().display());
+    let to_ferroplane = format!("--to={}", it::binary().display());
     let (done, address) = (AtomicBool::new(false), fixture.address());
     let (n, failed) = std::thread::scope(|scope| {
         let polls = scope.spawn(|| poll(&address, &done));
-        let running = StopOnDrop(&done);
+        let stop_polling = StopOnDrop(&done);
         roll(&fixture, &[&kcp, "--kind=kcp", "--ready-timeout=180s"], GAP_MILLIS_MAX);
         let (server, store) = (start_ticks(&fixture, "server"), start_ticks(&fixture, "store"));
-        assert!(store < server, "the store's endpoint starts at {store}, kcp at {server}");
+        assert!(store < server, "the store must start first: store {store}, kcp {server}");
         assert_eq!(fixture.workspaces(), ["ours"]);
         fixture.create_workspace("theirs");
         roll(&fixture, &["--ready-timeout=180s"], GAP_MILLIS_MAX);
-        roll(&fixture, &[&ferroplane], GAP_MILLIS_MAX);
-        drop(running);
+        roll(&fixture, &[&to_ferroplane], GAP_MILLIS_MAX);
+        drop(stop_polling);
         polls.join().expect("join the thread")
     });
-    assert_eq!(failed, [""; 0], "out of {n} polls");
+    assert_eq!(failed, [""; 0], "some of the {n} readiness polls failed");
     let mut workspaces = fixture.workspaces();
     workspaces.sort();
     assert_eq!(workspaces, ["ours", "theirs"]);
@@ -54,8 +55,8 @@ fn takes_over_an_installation_created_by_go_kcp() {
     let Some(kcp) = go_kcp_flag("roll from a Go kcp") else { return };
     let fixture = Fixture::with_slot(&[&kcp, "--kind=kcp", "--ready-timeout=180s"]);
     fixture.create_workspace("theirs");
-    let ferroplane = format!("--to={}", it::binary().display());
-    roll(&fixture, &[&ferroplane], GAP_MILLIS_MAX);
+    let to_ferroplane = format!("--to={}", it::binary().display());
+    roll(&fixture, &[&to_ferroplane], GAP_MILLIS_MAX);
     assert_eq!(fixture.workspaces(), ["theirs"]);
     fixture.create_workspace("ours");
 }
@@ -63,7 +64,7 @@ fn takes_over_an_installation_created_by_go_kcp() {
 /// If Go kcp becomes leader but fails the probe, the rollback must not wait a minute for its Lease
 /// to expire.
 #[test]
-fn a_go_kcp_that_is_too_slow_hands_the_lease_back() {
+fn rollback_does_not_wait_for_go_kcp_lease() {
     let Some(kcp) = go_kcp_flag("roll back from a Go kcp") else { return };
     let fixture = Fixture::with_slot(&[]);
     let (events, code) =
@@ -79,11 +80,11 @@ fn a_go_kcp_that_is_too_slow_hands_the_lease_back() {
 
 /// Returns the `--to` flag for Go kcp, or prints a notice if `KCP_BIN` is not set.
 fn go_kcp_flag(test: &str) -> Option<String> {
-    let kcp = std::env::var_os("KCP_BIN");
-    if kcp.is_none() {
-        eprintln!("{test}: NOT RUN: set KCP_BIN to a Go kcp binary");
+    let to_kcp = std::env::var_os("KCP_BIN");
+    if to_kcp.is_none() {
+        let _ = writeln!(std::io::stderr(), "{test}: NOT RUN: set KCP_BIN to a Go kcp binary");
     }
-    Some(format!("--to={}", kcp?.to_string_lossy()))
+    Some(format!("--to={}", to_kcp?.to_string_lossy()))
 }
 
 /// Runs a roll, and asserts that it succeeds with a leadership gap below `gap_millis_max`.
@@ -95,8 +96,11 @@ fn roll(fixture: &Fixture, flags: &[&str], gap_millis_max: u64) {
         found.and_then(|e| e[field].as_u64()).expect("the roll reports this event")
     };
     let gap = event_field("found", "lease", "after");
-    let since = event_field("found", "lease", "millis") - event_field("step", "drain", "millis");
-    eprintln!("roll {flags:?}: new leader after {gap} ms, {since} ms after the signal");
+    let millis_since_drain =
+        event_field("found", "lease", "millis") - event_field("step", "drain", "millis");
+    eprintln!(
+        "roll {flags:?}: new leader after {gap} ms, {millis_since_drain} ms after the signal"
+    );
     assert!(gap < gap_millis_max, "{gap} ms");
 }
 

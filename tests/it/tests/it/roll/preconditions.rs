@@ -111,7 +111,7 @@ fn rejects_invalid_configuration() {
         2 error: --to=/no/such/program: No such file or directory (os error 2)
         2 error: --to=/etc/passwd: not an executable file
         2 error: --secure-port=1: this flag is managed by the roll and cannot be overridden
-        2 error: --ready-timeout=soon: is not a duration
+        2 error: --ready-timeout=soon: must be a duration
         2 error: --store=sqlite:///other.db: the slots are using <store>; to move the store, stop the supervisor and all slots first
         2 error: --etcd-prefix=/other: the live slot uses /registry and would not see the new slot's writes
         2 error: sa.key differs between <dir>/front/slots/a/root and <dir>/front/shared, so clients would be rejected after the flip; copy the correct file to both

@@ -45,7 +45,7 @@ fn rejects_invalid_flags() {
     .collect();
     expect![[r#"
         error: --endpoint=mysql://h/d: this kind of store is not supported; use sqlite://<file> or postgres://...
-        error: --s3-bucket=b: it belongs to kine's t4 driver, which is not supported
+        error: --s3-bucket=b: requires kine's t4 driver
         error: --server-cert-file=/nope: needs --server-key-file
         error: cannot read /nope: No such file or directory (os error 2)
         error: cannot create /proc/nope: No such file or directory (os error 2)

@@ -31,7 +31,7 @@ fn builds_request() {
 fn parse(version: &'static str, code: u16, body: &str) -> String {
     match review(version).parse_response(code, body.as_bytes()) {
         Ok(objects) => Value::Array(objects).to_string(),
-        Err(why) => why,
+        Err(reason) => reason,
     }
 }
 
@@ -84,7 +84,7 @@ fn check(change: impl FnOnce(&mut Value), want: Expect) {
     change(&mut returned);
     let got = match review("v1").validate_objects(vec![lamp()], vec![returned]) {
         Ok(objects) => Value::Object(objects[0].clone()).to_string(),
-        Err(why) => why,
+        Err(reason) => reason,
     };
     want.assert_eq(&got);
 }

@@ -17,11 +17,11 @@ fn config() -> Config {
 
 /// Builds a Lease with timestamps in `year`, to simulate a host whose clock is wrong.
 fn lease(holder: &str, seconds: u64, year: u32) -> Object {
-    let at = format!("{year}-01-01T00:00:00.000000Z");
+    let time = format!("{year}-01-01T00:00:00.000000Z");
     let mut lease = new_lease(&config(), "kcp-controllers");
     let spec = json!({
         "holderIdentity": holder, "leaseDurationSeconds": seconds, "leaseTransitions": 3,
-        "acquireTime": at, "renewTime": at,
+        "acquireTime": time, "renewTime": time,
     });
     lease.insert("spec".into(), spec);
     lease

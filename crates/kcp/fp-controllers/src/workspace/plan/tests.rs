@@ -32,7 +32,7 @@ fn reconcile(
         cluster: ClusterName::root(),
         parent_path: Some("root"),
         child: child.filter(|c| owns(&ClusterName::root(), workspace, c)),
-        is_taken: child.is_some_and(|c| !owns(&ClusterName::root(), workspace, c)),
+        is_cluster_taken: child.is_some_and(|c| !owns(&ClusterName::root(), workspace, c)),
         candidates: shards,
         shard: chosen,
         workspace_type: Ok(TypeView {

@@ -70,9 +70,9 @@ fn byte_offset(text: &str, at: i64) -> Result<usize, EvalError> {
 }
 
 fn try_byte_offset(text: &str, at: i64) -> Option<usize> {
-    let at = usize::try_from(at).ok()?;
+    let index = usize::try_from(at).ok()?;
     let starts = text.char_indices().map(|(byte, _)| byte);
-    starts.chain([text.len()]).nth(at)
+    starts.chain([text.len()]).nth(index)
 }
 
 fn char_index(text: &str, byte: usize) -> i64 {

@@ -61,9 +61,9 @@ impl TotalCost {
         if cost < PER_SCHEMA_MAX / 100 {
             return;
         }
-        let at = self.most_expensive.partition_point(|(existing, _)| *existing >= cost);
-        if at < REPORTED_RULES_MAX {
-            self.most_expensive.insert(at, (cost, path.to_string()));
+        let index = self.most_expensive.partition_point(|(existing, _)| *existing >= cost);
+        if index < REPORTED_RULES_MAX {
+            self.most_expensive.insert(index, (cost, path.to_string()));
             self.most_expensive.truncate(REPORTED_RULES_MAX);
         }
     }

@@ -48,8 +48,8 @@ fn validate_node(
     }
     let parent = path.child("properties");
     for (name, child) in &node.properties {
-        let member = MetaPath::member(meta_path, node.embedded, name);
-        validate_node(child, budget, &parent.key(name), member.as_ref(), errors);
+        let child_meta_path = MetaPath::member(meta_path, node.embedded, name);
+        validate_node(child, budget, &parent.key(name), child_meta_path.as_ref(), errors);
     }
 }
 

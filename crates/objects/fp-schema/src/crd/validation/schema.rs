@@ -33,7 +33,7 @@ pub struct ValidationOptions<'a> {
     pub status: StatusSubresource,
     pub cost_limit: CostLimit,
     /// The compilation budget, shared by all versions of the CRD.
-    pub effort: &'a CompileBudget,
+    pub budget: &'a CompileBudget,
 }
 
 const TYPES: [&str; 6] = ["array", "boolean", "integer", "number", "object", "string"];
@@ -91,13 +91,13 @@ pub fn validate_schema(
     let unsupported = first_unsupported(schema);
     let mut compiled = None;
     if unsupported.is_none() {
-        let violations = structurality::validate(root, &options.effort.patterns, path);
+        let violations = structurality::validate(root, &options.budget.patterns, path);
         if violations.is_empty() {
-            match Structural::compile_with_budget(schema, options.effort) {
+            match Structural::compile_with_budget(schema, options.budget) {
                 Ok(structural) => {
                     errors.extend(defaults::validate(
                         &structural,
-                        options.effort.patterns.budget(),
+                        options.budget.patterns.budget(),
                         path,
                     ));
                     compiled = errors.is_empty().then_some(structural);

@@ -112,42 +112,47 @@ pub fn validate(crd: &Object, old: Option<&Object>) -> Vec<FieldError> {
     let versions_path = path.child("versions");
     if top.schema().is_none() {
         for (i, _) in versions.iter().enumerate().filter(|(_, v)| v.schema().is_none()) {
-            let at = versions_path.index(i);
-            let at = at.child("schema");
-            errors.push(FieldError::required(at.child("openAPIV3Schema"), ""));
+            let field_path = versions_path.index(i);
+            let field_path = field_path.child("schema");
+            errors.push(FieldError::required(field_path.child("openAPIV3Schema"), ""));
         }
     }
     let per_version_status = versions.iter().any(|v| v.subresources.is_some());
-    let effort = CompileBudget::default();
+    let budget = CompileBudget::default();
     let mut seen = BTreeSet::new();
     let mut unique = true;
     for (i, (version, fields)) in list.iter().zip(&versions).enumerate() {
-        let at = versions_path.index(i);
+        let field_path = versions_path.index(i);
         let name = version["name"].as_str().unwrap_or("");
         unique &= seen.insert(name);
-        push_invalid(forms::is_dns1035_label(name), &at.child("name"), name, &mut errors);
+        push_invalid(
+            forms::dns1035_label_errors(name),
+            &field_path.child("name"),
+            name,
+            &mut errors,
+        );
         let status = if per_version_status { fields.has_status() } else { top.has_status() };
         let (status, cost_limit) =
             (StatusSubresource { enabled: status }, cost_limit_for(version, old));
-        let options = ValidationOptions { status, cost_limit, effort: &effort };
-        validate_version(version, fields, options, &at, &mut errors);
+        let options = ValidationOptions { status, cost_limit, budget: &budget };
+        validate_version(version, fields, options, &field_path, &mut errors);
     }
     validate_version_list(list, unique, &versions_path, &mut errors);
     validate_required_names(spec, &path, &mut errors);
 
     let any_status = top.has_status() || versions.iter().any(VersionFields::has_status);
     if let Some(schema) = top.schema() {
-        let at = path.child("validation");
-        let at = at.child("openAPIV3Schema");
+        let field_path = path.child("validation");
+        let field_path = field_path.child("openAPIV3Schema");
         // The shared schema is treated as belonging to the first version.
         let cost_limit =
             list.first().map_or(CostLimit::Enforce, |version| cost_limit_for(version, old));
         let options = ValidationOptions {
             status: StatusSubresource { enabled: any_status },
             cost_limit,
-            effort: &effort,
+            budget: &budget,
         };
-        errors.extend(validate_schema(schema, options, &at));
+        errors.extend(validate_schema(schema, options, &field_path));
     }
     validate_subresources(top.subresources, &path.child("subresources"), &mut errors);
     validate_columns(top.columns, &path, &mut errors);
@@ -186,7 +191,7 @@ pub fn validate_names(names: &Object, path: &Path<'_>) -> Vec<FieldError> {
     for key in ["plural", "singular"] {
         if !text(key).is_empty() {
             push_invalid(
-                forms::is_dns1035_label(text(key)),
+                forms::dns1035_label_errors(text(key)),
                 &path.child(key),
                 text(key),
                 &mut errors,
@@ -194,7 +199,7 @@ pub fn validate_names(names: &Object, path: &Path<'_>) -> Vec<FieldError> {
         }
     }
     for key in ["kind", "listKind"] {
-        let detail = forms::is_dns1035_label(&text(key).to_lowercase());
+        let detail = forms::dns1035_label_errors(&text(key).to_lowercase());
         if !text(key).is_empty() && !detail.is_empty() {
             let detail =
                 format!("may have mixed case, but should otherwise match: {}", detail.join(","));
@@ -206,7 +211,7 @@ pub fn validate_names(names: &Object, path: &Path<'_>) -> Vec<FieldError> {
         let items = names.get(key).and_then(Value::as_array).into_iter().flatten();
         for (i, item) in items.enumerate() {
             let item = item.as_str().unwrap_or("");
-            push_invalid(forms::is_dns1035_label(item), &parent.index(i), item, errors);
+            push_invalid(forms::dns1035_label_errors(item), &parent.index(i), item, errors);
         }
     };
     list("shortNames", &mut errors);
@@ -227,7 +232,7 @@ fn push_invalid(messages: Vec<String>, path: &Path<'_>, value: &str, errors: &mu
 fn validate_group_and_scope(spec: &Object, path: &Path<'_>, errors: &mut Vec<FieldError>) {
     let group = spec.text(&["group"]).unwrap_or("");
     if !KUBERNETES_GROUPS.contains(&group) {
-        let detail = forms::is_dns1123_subdomain(group);
+        let detail = forms::dns1123_subdomain_errors(group);
         if !detail.is_empty() {
             errors.push(FieldError::invalid(path.child("group"), group, detail.join(",")));
         } else if !group.contains('.') {
@@ -303,8 +308,8 @@ fn validate_version(
         errors.push(FieldError::invalid(path.child("deprecationWarning"), bad_value, detail));
     }
     if let Some(schema) = fields.schema() {
-        let at = path.child("schema");
-        errors.extend(validate_schema(schema, options, &at.child("openAPIV3Schema")));
+        let field_path = path.child("schema");
+        errors.extend(validate_schema(schema, options, &field_path.child("openAPIV3Schema")));
     }
     validate_subresources(fields.subresources, &path.child("subresources"), errors);
     validate_columns(fields.columns, path, errors);
@@ -345,35 +350,35 @@ fn validate_subresources(value: Option<&Value>, path: &Path<'_>, errors: &mut Ve
     let text = |key: &str| scale.text(&[key]).unwrap_or("");
     for (key, prefix) in [("specReplicasPath", ".spec"), ("statusReplicasPath", ".status")] {
         let name = format!("scale.{key}");
-        let at = path.child(&name);
+        let field_path = path.child(&name);
         if text(key).is_empty() {
-            errors.push(FieldError::required(at, ""));
+            errors.push(FieldError::required(field_path, ""));
         } else if !text(key).starts_with('.') {
             errors.push(FieldError::invalid(
-                at,
+                field_path,
                 text(key),
                 "must be a simple json path starting with .",
             ));
         } else if !text(key).starts_with(&format!("{prefix}.")) {
             errors.push(FieldError::invalid(
-                at,
+                field_path,
                 text(key),
                 format!("should be a json path under {prefix}"),
             ));
         }
     }
     let selector = text("labelSelectorPath");
-    let at = path.child("scale.labelSelectorPath");
+    let field_path = path.child("scale.labelSelectorPath");
     if selector.is_empty() {
     } else if !selector.starts_with('.') {
         errors.push(FieldError::invalid(
-            at,
+            field_path,
             selector,
             "must be a simple json path starting with .",
         ));
     } else if !selector.starts_with(".spec.") && !selector.starts_with(".status.") {
         errors.push(FieldError::invalid(
-            at,
+            field_path,
             selector,
             "should be a json path under either .spec or .status",
         ));
@@ -390,26 +395,30 @@ fn validate_columns(list: &[Value], path: &Path<'_>, errors: &mut Vec<FieldError
         return;
     }
     for (i, column) in list.iter().enumerate() {
-        let at = parent.index(i);
+        let field_path = parent.index(i);
         let text = |key: &str| column[key].as_str().unwrap_or("");
         if text("name").is_empty() {
-            errors.push(FieldError::required(at.child("name"), ""));
+            errors.push(FieldError::required(field_path.child("name"), ""));
         }
         let types = || format!("must be one of {}", COLUMN_TYPES.join(","));
         if text("type").is_empty() {
-            errors.push(FieldError::required(at.child("type"), types()));
+            errors.push(FieldError::required(field_path.child("type"), types()));
         } else if !COLUMN_TYPES.contains(&text("type")) {
-            errors.push(FieldError::invalid(at.child("type"), text("type"), types()));
+            errors.push(FieldError::invalid(field_path.child("type"), text("type"), types()));
         }
         if !text("format").is_empty() && !COLUMN_FORMATS.contains(&text("format")) {
             let detail = format!("must be one of {}", COLUMN_FORMATS.join(","));
-            errors.push(FieldError::invalid(at.child("format"), text("format"), detail));
+            errors.push(FieldError::invalid(field_path.child("format"), text("format"), detail));
         }
         if text("jsonPath").is_empty() {
-            errors.push(FieldError::required(at.child("JSONPath"), ""));
+            errors.push(FieldError::required(field_path.child("JSONPath"), ""));
         } else if !text("jsonPath").starts_with('.') {
             let detail = "must be a simple json path starting with .";
-            errors.push(FieldError::invalid(at.child("JSONPath"), text("jsonPath"), detail));
+            errors.push(FieldError::invalid(
+                field_path.child("JSONPath"),
+                text("jsonPath"),
+                detail,
+            ));
         }
     }
 }
@@ -423,31 +432,39 @@ fn validate_selectable_fields(
     let parent = path.child("selectableFields");
     let mut seen = BTreeSet::new();
     for (i, field) in list.iter().enumerate() {
-        let at = parent.index(i);
-        let at = at.child("jsonPath");
+        let field_path = parent.index(i);
+        let field_path = field_path.child("jsonPath");
         let text = field["jsonPath"].as_str().unwrap_or("");
         if text.is_empty() {
-            errors.push(FieldError::required(at, ""));
+            errors.push(FieldError::required(field_path, ""));
             continue;
         }
         let resolved = match resolve_field_path(text, schema, field_path::ArrayNotation::Forbidden)
         {
             Ok(resolved) => resolved,
             Err(detail) => {
-                errors.push(FieldError::invalid(at, text, format!("is an invalid path: {detail}")));
+                errors.push(FieldError::invalid(
+                    field_path,
+                    text,
+                    format!("is an invalid path: {detail}"),
+                ));
                 continue;
             }
         };
         if resolved.path.first().is_some_and(|first| first == "metadata") {
-            errors.push(FieldError::invalid(at, text, "must not point to fields in metadata"));
+            errors.push(FieldError::invalid(
+                field_path,
+                text,
+                "must not point to fields in metadata",
+            ));
         }
         if !matches!(resolved.schema["type"].as_str(), Some("string" | "boolean" | "integer")) {
             let detail = "must point to a field of type string, boolean or integer. Enum string fields and \
                        strings with formats are allowed.";
-            errors.push(FieldError::invalid(at, text, detail));
+            errors.push(FieldError::invalid(field_path, text, detail));
         }
         if !seen.insert(resolved.path) {
-            errors.push(FieldError::duplicate(at, text));
+            errors.push(FieldError::duplicate(field_path, text));
         }
     }
     if seen.len() > SELECTABLE_MAX {

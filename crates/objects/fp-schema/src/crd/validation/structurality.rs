@@ -91,16 +91,16 @@ fn check_invariants(
     }
     let embedded = flag(schema, "x-kubernetes-embedded-resource");
     if schema.get("additionalProperties").is_some_and(|v| !v.is_null()) {
-        let at = path.child("additionalProperties");
+        let field_path = path.child("additionalProperties");
         if level == Level::Root {
-            violations.push(FieldError::forbidden(at, "must not be used at the root"));
+            violations.push(FieldError::forbidden(field_path, "must not be used at the root"));
         }
         if let Some(child) = additional(schema) {
-            check_invariants(child, Level::Field, &at, violations);
+            check_invariants(child, Level::Field, &field_path, violations);
         }
         if embedded {
             let detail = "must not be used if x-kubernetes-embedded-resource is set";
-            violations.push(FieldError::forbidden(at, detail));
+            violations.push(FieldError::forbidden(field_path, detail));
         }
     }
     check_extensions(schema, path, violations);
@@ -129,14 +129,14 @@ fn check_type(
     path: &Path<'_>,
     violations: &mut Violations<'_>,
 ) {
-    let at = path.child("type");
+    let field_path = path.child("type");
     let type_is_optional = flag(schema, "x-kubernetes-int-or-string")
         || flag(schema, "x-kubernetes-preserve-unknown-fields");
     if embedded && kind != "object" {
         let detail = "must be object if x-kubernetes-embedded-resource is true";
         violations.push(match kind {
-            "" => FieldError::required(at, detail),
-            kind => FieldError::invalid(at, kind, detail),
+            "" => FieldError::required(field_path, detail),
+            kind => FieldError::invalid(field_path, kind, detail),
         });
     } else if kind.is_empty() && !type_is_optional {
         let detail = match level {
@@ -144,10 +144,10 @@ fn check_type(
             Level::Item => "must not be empty for specified array items",
             Level::Field => "must not be empty for specified object fields",
         };
-        violations.push(FieldError::required(at, detail));
+        violations.push(FieldError::required(field_path, detail));
     }
     if level == Level::Root && !kind.is_empty() && kind != "object" {
-        violations.push(FieldError::invalid(at, kind, "must be object at the root"));
+        violations.push(FieldError::invalid(field_path, kind, "must be object at the root"));
     }
 }
 
@@ -168,18 +168,18 @@ fn check_metadata(
         let Some(child) = property(name).filter(|c| resource && text(c, "type") != "string") else {
             continue;
         };
-        let at = parent.key(name);
+        let field_path = parent.key(name);
         violations.push(FieldError::invalid(
-            at.child("type"),
+            field_path.child("type"),
             text(child, "type"),
             "must be string",
         ));
     }
     if let Some(child) = property("metadata") {
-        let at = parent.key("metadata");
+        let field_path = parent.key("metadata");
         if resource && text(child, "type") != "object" {
             violations.push(FieldError::invalid(
-                at.child("type"),
+                field_path.child("type"),
                 text(child, "type"),
                 "must be object",
             ));
@@ -187,7 +187,7 @@ fn check_metadata(
         if level == Level::Root && !is_plain_metadata(child) {
             let detail = "must not specify anything other than name and generateName, but metadata is \
                        implicitly specified";
-            violations.push(FieldError::forbidden(at, detail));
+            violations.push(FieldError::forbidden(field_path, detail));
         }
     }
     let empty = names.is_none_or(Object::is_empty);

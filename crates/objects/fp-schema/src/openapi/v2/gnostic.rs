@@ -193,7 +193,7 @@ static SCHEMA: Message = Message {
 };
 
 /// Encodes a document, omitting members of the wrong type. Recursion is bounded because schemas
-/// nest at most [`crate::structural::MAX_DEPTH`] levels deep.
+/// nest at most [`crate::structural::DEPTH_MAX`] levels deep.
 pub fn encode(document: &Value) -> Vec<u8> {
     let mut out = Vec::new();
     write_message(&DOCUMENT, document, &mut out);

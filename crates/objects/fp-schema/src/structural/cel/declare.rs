@@ -12,7 +12,7 @@ use crate::structural::types::Types;
 pub const REQUEST_BYTES_MAX: u64 = 3 * 1024 * 1024;
 /// The JSON sizes assumed for dates, durations and timestamps, including quotes.
 const DATE_BYTES: u64 = 12;
-const MAX_TIME_BYTES: u64 = 32;
+const TIME_BYTES_MAX: u64 = 32;
 const MIN_DURATION_BYTES: u64 = 3;
 const MIN_TIME_BYTES: u64 = 21;
 
@@ -81,9 +81,9 @@ fn string_info(node: &Node, checks: Option<&Checks>) -> (DeclKind, u64, u64, boo
     };
     match format {
         "byte" => (DeclKind::Bytes, max_length(checks).unwrap_or(unbounded), 2, true),
-        "duration" => (DeclKind::Duration, MAX_TIME_BYTES, MIN_DURATION_BYTES, true),
+        "duration" => (DeclKind::Duration, TIME_BYTES_MAX, MIN_DURATION_BYTES, true),
         "date" => (DeclKind::Date, DATE_BYTES, DATE_BYTES, true),
-        "date-time" => (DeclKind::DateTime, MAX_TIME_BYTES, MIN_TIME_BYTES, true),
+        "date-time" => (DeclKind::DateTime, TIME_BYTES_MAX, MIN_TIME_BYTES, true),
         _ => {
             let by_length = max_length(checks).map(|n| n.saturating_mul(4));
             let max = by_length.or_else(longest).unwrap_or(unbounded);

@@ -19,14 +19,14 @@ pub fn max_cardinality(decl: &Decl) -> u64 {
 }
 
 /// Compiles all rules in a resource's schema.
-pub fn compile(root: &mut Node, effort: &CompileBudget) {
+pub fn compile(root: &mut Node, budget: &CompileBudget) {
     if root.has_rules {
         let declaration = declare(root, true);
-        compile_node(root, declaration.visible.then_some(declaration.decl), effort);
+        compile_node(root, declaration.visible.then_some(declaration.decl), budget);
     }
 }
 
-fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, effort: &CompileBudget) {
+fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, budget: &CompileBudget) {
     if !node.has_rules || canceled::is_set() {
         return;
     }
@@ -36,14 +36,14 @@ fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, effort: &CompileBudget
             Some(DeclKind::List(_, items)) => items.clone(),
             _ => None,
         };
-        compile_node(items, child_decl, effort);
+        compile_node(items, child_decl, budget);
     }
     if let crate::structural::node::Additional::Schema(values) = &mut node.additional {
         let child_decl = match kind {
             Some(DeclKind::Map(values)) => Some(values.clone()),
             _ => None,
         };
-        compile_node(values, child_decl, effort);
+        compile_node(values, child_decl, budget);
     }
     for (name, child) in node.properties.iter_mut().filter(|(_, child)| child.has_rules) {
         let child_decl = match kind {
@@ -59,12 +59,12 @@ fn compile_node(node: &mut Node, decl: Option<Arc<Decl>>, effort: &CompileBudget
             }
             _ => None,
         };
-        compile_node(child, child_decl, effort);
+        compile_node(child, child_decl, budget);
     }
     let Some(set) = &mut node.rules else { return };
     if let Some(decl) = &decl {
         for rule in &mut set.list {
-            compile_rule(rule, decl, effort);
+            compile_rule(rule, decl, budget);
         }
     }
     set.decl = decl;

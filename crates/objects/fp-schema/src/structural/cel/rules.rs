@@ -256,17 +256,17 @@ impl Runner<'_> {
         values: &'a [Val<'a>; 2],
         subject: &Subject<'_>,
     ) -> Result<(), StopEvaluation> {
-        let at = match (&*rule.field_path, subject.path) {
+        let field_path = match (&*rule.field_path, subject.path) {
             ("", _) => subject.path.to_string(),
             (field, Path::Root) => field.to_owned(),
             (field, _) => format!("{}.{field}", subject.path),
         };
         let (error, outcome) = match self.message(rule, values) {
-            Ok(detail) => (violation_error(rule, at, detail.into_owned(), subject), Ok(())),
+            Ok(detail) => (violation_error(rule, field_path, detail.into_owned(), subject), Ok(())),
             Err(detail) => {
                 let bad_value = BadValue::Value(subject.type_name().into());
                 let kind = ErrorType::Invalid;
-                (FieldError { kind, field: at, bad_value, detail }, Err(StopEvaluation))
+                (FieldError { kind, field: field_path, bad_value, detail }, Err(StopEvaluation))
             }
         };
         let is_ratcheted = !rule.uses_old_self() && subject.comparison.is_unchanged();

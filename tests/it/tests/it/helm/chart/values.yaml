@@ -1,5 +1,5 @@
 colour: white
 watts: 40
 keepers: [mary]
-# Left out of the chart's objects when it is empty.
+# Omitted from the ConfigMap if empty.
 motto: ""
