@@ -14,7 +14,7 @@ use x509_parser::public_key::PublicKey;
 use x509_parser::x509::SubjectPublicKeyInfo;
 
 /// kcp's default issuer (`pkg/server/options/options.go`).
-const ISSUER: &str = "https://kcp.default.svc";
+pub const ISSUER: &str = "https://kcp.default.svc";
 
 /// A public key in DER `SubjectPublicKeyInfo` form that can be represented as a JSON Web Key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use fp_kcp::indexes::Indexes;
 use fp_net::{CertAndKey, Upstream};
 use fp_verbs::Surface;
 use fp_virtual::lifecycle::{self, Lifecycle};
+use fp_virtual::{api_export, schemas};
 use http::HeaderName;
 use serde::Deserialize;
 use tracing::warn;
@@ -42,7 +43,11 @@ pub fn table(
         Mount::Virtual(lifecycle::workspace(kind, shard.clone(), informer, indexes.type_lookup()))
     };
     if options.run_virtual_workspaces {
+        let exports = api_export::workspace(shard.clone(), informer, indexes);
+        let schemas = schemas::workspace(shard.clone(), informer);
         mounts = mounts
+            .with("/services/apiexport", Mount::Virtual(exports))
+            .with("/services/apiresourceschema", Mount::PerCluster(schemas))
             .with("/services/initializingworkspaces", lifecycle(Lifecycle::Initializing))
             .with("/services/terminatingworkspaces", lifecycle(Lifecycle::Terminating));
     }

@@ -122,6 +122,7 @@ async fn serve(
         backend.clone(),
         informer.clone(),
         &indexes,
+        authenticator(options, accounts.as_ref())?,
         options.allow_paths.clone(),
         address::outbound_networks(options, &urls),
         auditor.clone(),
@@ -132,7 +133,7 @@ async fn serve(
         fairness: options.fairness,
         join_trace: options.tracing_file.is_some().then_some(traces::join),
         profiling: options.profiling,
-        authenticator: authenticator(options, accounts.as_ref())?,
+        authenticator: surface.token_reviewer.authenticator.clone(),
         health: health(&backend, &ready),
         version: version::document(),
         openid: issuer::documents(&service_account_keys, &urls.external_address),
@@ -404,6 +405,7 @@ fn controllers(
     background: Handle,
 ) -> StartControllers {
     let (informer, resolver) = (informer.clone(), indexes.resolver.clone());
+    let consumers = indexes.consumers.clone();
     let (types, paths) = (indexes.type_lookup(), indexes.paths.clone());
     let config = fp_controllers::context::Config {
         shard_name: SHARD.into(),
@@ -416,6 +418,7 @@ fn controllers(
         let context = Arc::new(ControllerContext {
             informer: informer.clone(),
             paths: paths.clone(),
+            consumers: consumers.clone(),
             resolver: resolver.clone(),
             client,
             types: types.clone(),

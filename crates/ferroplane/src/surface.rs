@@ -6,9 +6,9 @@ use std::time::Duration;
 use fp_admission::Chain;
 use fp_admission::namespace::{NamespaceState, ReadNamespace};
 use fp_admission::rbac_escalation::{RbacEscalation, RoleRules};
-use fp_auth::Authorizer;
 use fp_auth::rbac::Rbac;
 use fp_auth::union::{AllowGroups, AllowPaths, Union};
+use fp_auth::{Authenticator, Authorizer};
 use fp_base::{ClusterName, Gr};
 use fp_informer::Informer;
 use fp_kcp::admission::{self, PluginContext};
@@ -19,9 +19,11 @@ use fp_object::status::Status;
 use fp_registry::store::StoreBackend;
 use fp_verbs::Surface;
 use fp_verbs::limits::pool::Pool;
+use fp_verbs::surface::TokenReviewer;
 use fp_verbs::webhook_client::{WebhookClient, WebhookResponse};
 use tracing::warn;
 
+use crate::issuer::ISSUER;
 use crate::object_reader::ObjectReader;
 
 /// The members of this group may do everything (kcp's AlwaysAllowGroups).
@@ -34,6 +36,7 @@ pub fn wire(
     backend: Arc<StoreBackend>,
     informer: Arc<Informer>,
     indexes: &Indexes,
+    authenticator: Arc<dyn Authenticator>,
     allow_paths: Vec<String>,
     outbound_networks: Vec<Network>,
     auditor: Option<Arc<fp_audit::Auditor>>,
@@ -50,6 +53,7 @@ pub fn wire(
         paths: indexes.paths.clone(),
         types: indexes.type_lookup(),
         exports: indexes.exports.clone(),
+        consumers: indexes.consumers.clone(),
         rbac: indexes.rbac.clone(),
         resolver: indexes.resolver.clone(),
         namespace: read_namespace(ObjectReader(informer)),
@@ -70,6 +74,7 @@ pub fn wire(
         write_locks: Arc::default(),
         pool,
         gate: None,
+        token_reviewer: Arc::new(TokenReviewer { authenticator, audience: ISSUER.into() }),
         auditor,
         usage: Arc::default(),
     })

@@ -80,6 +80,7 @@ pub fn check(informer: &Informer, accepted: &[Feature]) -> Result<(), Unenforced
         for table in informer.tables_of(&gr) {
             let query = Query {
                 scope: &ClusterScope::All,
+                clusters: None,
                 namespace: None,
                 start_after: None,
                 limit: LISTED_MAX,

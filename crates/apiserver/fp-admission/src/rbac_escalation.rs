@@ -18,6 +18,7 @@ use fp_object::{Object, Value};
 
 use crate::{Attributes, Operation, Plugin};
 
+pub const PLUGIN: &str = "RBACEscalation";
 const GROUP: &str = "rbac.authorization.k8s.io";
 
 /// A role that a binding refers to.
@@ -43,7 +44,7 @@ pub struct RbacEscalation {
 #[async_trait]
 impl Plugin for RbacEscalation {
     fn name(&self) -> &'static str {
-        "RBACEscalation"
+        PLUGIN
     }
 
     async fn validate(

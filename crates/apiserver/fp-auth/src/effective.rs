@@ -136,8 +136,7 @@ impl<'a> IdentityCollector<'a> {
             self.unauthenticated = true;
         }
         for text in warrants {
-            let Ok(warrant) = serde_json::from_str::<Warrant>(&text) else { continue };
-            let mut other = User::from(warrant);
+            let Some(mut other) = parse_warrant(&text) else { continue };
             if is_service_account(&other) && extra(&other, CLUSTER_NAME).is_empty() {
                 continue;
             }
@@ -191,12 +190,16 @@ fn prefixed_at_depth(user: &User, prefix: &str, depth: usize) -> User {
         && depth < WARRANT_DEPTH_MAX
     {
         let prefix_warrant = |text: &String| {
-            let parsed = serde_json::from_str::<Warrant>(text).ok()?;
-            Some(warrant(prefixed_at_depth(&parsed.into(), prefix, depth + 1)))
+            Some(warrant(prefixed_at_depth(&parse_warrant(text)?, prefix, depth + 1)))
         };
         out.extra.insert(WARRANT.into(), warrants.iter().filter_map(prefix_warrant).collect());
     }
     out
+}
+
+/// Decodes a [`WARRANT`] value.
+pub fn parse_warrant(text: &str) -> Option<User> {
+    serde_json::from_str::<Warrant>(text).ok().map(User::from)
 }
 
 /// Encodes a [`WARRANT`] value that grants the permissions of `user`.

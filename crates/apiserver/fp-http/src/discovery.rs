@@ -67,8 +67,8 @@ impl Cache {
         route: Discovery,
     ) -> Result<Response<Body>, Status> {
         negotiate::check_discovery(headers)?;
-        let aggregated = negotiate::wants_aggregated(headers)
-            && !context.surface.resolver.has_virtual_discovery();
+        let aggregated =
+            negotiate::wants_aggregated(headers) && !context.surface.resolver.is_virtual();
         let id = match route {
             Discovery::CoreVersions => DocumentId::Groups { core: true, aggregated },
             Discovery::Groups => DocumentId::Groups { core: false, aggregated },

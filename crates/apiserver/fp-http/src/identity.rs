@@ -5,7 +5,7 @@
 //!
 //! Impersonation is stricter than in kcp, whose list of reserved groups has grown with each
 //! security advisory. We reserve names that start with `system:` or `apis.kcp.io:` and extras that
-//! contain `kcp.io`.
+//! contain `kcp.io`, unless they stay within the request's cluster.
 //!
 //! Sources: apiserver's `endpoints/filters/{authentication,impersonation}`, kcp's
 //! `pkg/server/filters/impersonation.go`.
@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use fp_auth::effective::{SCOPES, WARRANT, parse_warrant};
 use fp_auth::{
     AUTHENTICATED, Attributes, Authenticator, Authorizer, Credentials, UNAUTHENTICATED, User,
 };
@@ -35,8 +36,6 @@ const GROUP: &str = "impersonate-group";
 const UID: &str = "impersonate-uid";
 const EXTRA: &str = "impersonate-extra-";
 const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
-/// kcp's extra that confines a user to clusters.
-const SCOPES: &str = fp_auth::effective::SCOPES;
 
 /// Sets the caller of the context from the request's credentials.
 pub async fn authenticate(
@@ -118,7 +117,7 @@ pub async fn impersonate(
     caller: Arc<User>,
     scope: Option<&ClusterScope>,
 ) -> Result<Arc<User>, Status> {
-    if !caller.is_master() && requests_reserved_identity(&caller, &requested) {
+    if !caller.is_master() && requests_reserved_identity(&caller, &requested, scope) {
         let subject = StatusSubject { group: "", resource: "", name: "" };
         return Err(Status::forbidden(subject, "impersonation is not allowed for the requestor"));
     }
@@ -140,6 +139,11 @@ pub async fn impersonate(
             check("", "v1", "serviceaccounts", "", namespace, name).await?;
         }
         None => check("", "", "users", "", "", requested.user.as_str()).await?,
+    }
+    let warrants = requested.extra.get(WARRANT).into_iter().flatten();
+    let warranted: Vec<User> = warrants.filter_map(|text| parse_warrant(text)).collect();
+    for user in &warranted {
+        check("", "", "users", "", "", user.name.as_str()).await?;
     }
     for group in &requested.groups {
         check("", "", "groups", "", "", group.as_str()).await?;
@@ -222,23 +226,50 @@ async fn authorize_impersonation(
 
 /// Returns whether the request includes a user, group or extra that only `system:masters` may
 /// impersonate. Callers may always use their own name and groups.
-fn requests_reserved_identity(caller: &User, requested: &ImpersonationRequest) -> bool {
+fn requests_reserved_identity(
+    caller: &User,
+    requested: &ImpersonationRequest,
+    scope: Option<&ClusterScope>,
+) -> bool {
     let group = |name: &String| {
         let is_unrestricted = name == "system:serviceaccounts"
             || name.starts_with("system:serviceaccounts:")
             || name == UNAUTHENTICATED;
-        // kcp grants RBAC permissions to its `apis.kcp.io:` binding identities, so they are
-        // reserved too.
-        let special = name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX);
-        special && !is_unrestricted && !caller.in_group(name)
+        is_reserved_name(name) && !is_unrestricted && !caller.in_group(name)
     };
     let name = &requested.user;
-    let user = (name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX))
+    let user = is_reserved_name(name)
         && !name.starts_with(SERVICE_ACCOUNT)
         && name != fp_auth::ANONYMOUS
         && *name != caller.name;
     user || requested.groups.iter().any(group)
-        || requested.extra.keys().any(|key| key.contains(DOMAIN))
+        || requested
+            .extra
+            .iter()
+            .any(|(key, values)| key.contains(DOMAIN) && !is_confined(key, values, scope))
+}
+
+/// Returns whether one of kcp's extras only grants what a plain impersonation in the request's
+/// cluster could: that cluster as the scope, or a warrant for an ordinary user with that scope.
+fn is_confined(key: &str, values: &[String], scope: Option<&ClusterScope>) -> bool {
+    let Some(cluster) = scope.and_then(ClusterScope::one) else { return false };
+    let own_scope = [format!("cluster:{cluster}")];
+    let is_ordinary = |user: User| {
+        !is_reserved_name(&user.name)
+            && user.groups.is_empty()
+            && user.uid.is_empty()
+            && user.extra == [(SCOPES.to_owned(), own_scope.to_vec())].into()
+    };
+    match key {
+        SCOPES => values == own_scope,
+        WARRANT => values.iter().all(|text| parse_warrant(text).is_some_and(is_ordinary)),
+        _ => false,
+    }
+}
+
+/// kcp grants RBAC permissions to its `apis.kcp.io:` binding identities, so they are reserved too.
+fn is_reserved_name(name: &str) -> bool {
+    name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX)
 }
 
 pub fn parse_impersonation(headers: &HeaderMap) -> Result<Option<ImpersonationRequest>, Status> {

@@ -30,6 +30,8 @@ pub struct Mounts {
 
 pub enum Mount {
     Virtual(DeriveSurface),
+    /// A virtual workspace whose key is the request's cluster, so `/clusters/...` is optional.
+    PerCluster(DeriveSurface),
     External(Box<ExternalBackend>),
 }
 
@@ -70,7 +72,13 @@ impl Mounts {
             url::decode(exchange::target(head)).map_err(|e| Status::bad_request(e.to_string()))?;
         context.request.query = query.map(url::query_pairs).unwrap_or_default();
         let (mount, key, below_mount) = self.find(&path);
-        let (cluster, below_cluster) = url::split_cluster(below_mount);
+        let (mut cluster, below_cluster) = url::split_cluster(below_mount);
+        if let Some(Mount::PerCluster(_)) = mount {
+            if cluster.is_some_and(|name| name != "*" && name != key) {
+                return Err(Status::bad_request("the URL names two different logical clusters"));
+            }
+            cluster = Some(key);
+        }
         context.workspace = cluster.unwrap_or_default().to_owned();
         let verb = exchange::path_verb(&head.method);
         context.action = match (mount, url::route(below_cluster), resource::method(&head.method)) {
@@ -89,7 +97,9 @@ impl Mounts {
                     && (cluster.is_none() || !below_cluster[1..].contains('/'));
                 Lookup::on_shard(context, cluster, below_cluster)
             }
-            Some(Mount::Virtual(derive)) => enter_virtual(context, derive, key),
+            Some(Mount::Virtual(derive) | Mount::PerCluster(derive)) => {
+                enter_virtual(context, derive, key)
+            }
             Some(Mount::External(backend)) => {
                 context.surface = backend.surface(&self.shard);
                 return Ok((Destination::External(backend), Lookup::Open));
@@ -106,7 +116,22 @@ impl Mounts {
             (rest.is_empty() || rest.starts_with('/')).then_some((mount, rest))
         });
         let Some((mount, rest)) = found else { return (None, "", path) };
-        let (key, rest) = rest.split_at(rest.find("/clusters/").unwrap_or(0));
+        let key_end = match mount {
+            Mount::PerCluster(_) => {
+                rest.match_indices('/').nth(1).map_or(rest.len(), |(index, _)| index)
+            }
+            // The last segment of a key can be `clusters`, the name of an APIExport.
+            _ => rest
+                .match_indices("/clusters")
+                .map(|(index, _)| index)
+                .find(|index| {
+                    rest[*index..]
+                        .strip_prefix("/clusters/")
+                        .is_some_and(|after| !after.starts_with("clusters/"))
+                })
+                .unwrap_or(0),
+        };
+        let (key, rest) = rest.split_at(key_end);
         (Some(mount), key.trim_start_matches('/'), rest)
     }
 }

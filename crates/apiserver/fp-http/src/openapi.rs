@@ -102,6 +102,14 @@ impl Cache {
         }
         let infos = context.surface.resolver.list(scope);
         let mut keys = keys(&infos);
+        if context.surface.resolver.is_virtual() {
+            // kcp's virtual workspaces document the discovery of every group.
+            let groups = infos
+                .iter()
+                .filter(|info| !info.gr.group.is_empty())
+                .map(|info| Listing::Group(info.gr.group.to_string()));
+            keys.extend(groups.map(|listing| (listing.path(), DocumentKey::Listing(listing))));
+        }
         if subpath.is_empty() {
             let hashes: Vec<_> =
                 keys.iter().map(|(path, key)| (path, key.hash(&self.version))).collect();

@@ -12,6 +12,7 @@ use fp_schema::ResourceInfo;
 use fp_verbs::context::Recheck;
 use fp_verbs::response::{WatchEvents, WatchResponse};
 use fp_verbs::view::{ObjectBody, ObjectView, WatchEvent};
+use futures_util::future::OptionFuture;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 use prometheus::{IntCounter, register_int_counter};
@@ -70,10 +71,12 @@ impl WatchStream {
         if self.is_finished {
             return None;
         }
+        let denied = self.recheck.as_ref().map(|recheck| Box::pin(recheck.wait_until_denied()));
         let events = tokio::select! {
             biased;
             events = self.events.next() => events,
             () = self.shutdown.wait() => None,
+            Some(()) = OptionFuture::from(denied) => return None,
         };
         if let Some(recheck) = &self.recheck
             && !recheck.is_allowed().await

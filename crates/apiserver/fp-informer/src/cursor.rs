@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use fp_base::{ClusterScope, Revision};
 
 use crate::subscription::WatcherState;
-use crate::table::{LaggedError, Query, State, Table};
+use crate::table::{ClusterSource, LaggedError, Query, State, Table};
 use crate::{Change, Entry};
 
 /// The target size of a batch of changes. It is small so that a watcher with a stalled client holds
@@ -135,10 +135,11 @@ impl Table {
     pub fn snapshot(
         self: &Arc<Self>,
         scope: &ClusterScope,
+        clusters: Option<ClusterSource<'_>>,
         namespace: Option<&str>,
     ) -> (Vec<Arc<Entry>>, Cursor) {
         let mut state = self.state.write();
-        let query = Query { scope, namespace, start_after: None, limit: 0, filter: None };
+        let query = Query { clusters, ..Query::new(scope, namespace) };
         let entries = state.range(&query).cloned().collect();
         let revision = self.current_revision(&state);
         (entries, self.cursor(&mut state, scope, namespace, revision))

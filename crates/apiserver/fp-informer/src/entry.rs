@@ -49,7 +49,7 @@ impl PartialOrd for ObjectKey {
 }
 
 /// Compares two key components as if each ended with a slash. An empty component sorts first.
-fn cmp_component(a: &str, b: &str) -> cmp::Ordering {
+pub(crate) fn cmp_component(a: &str, b: &str) -> cmp::Ordering {
     let (a, b) = (a.as_bytes(), b.as_bytes());
     let shared = a.len().min(b.len());
     a[..shared].cmp(&b[..shared]).then_with(|| match (a.get(shared), b.get(shared)) {

@@ -140,8 +140,7 @@ impl Informer {
     ) -> (Vec<Arc<Entry>>, Revision) {
         // Hold the feed lock, so that all tables are read at the same revision.
         let feed = self.feed.lock();
-        let query =
-            Query { scope: &ClusterScope::All, namespace, start_after, limit: 0, filter: None };
+        let query = Query { start_after, ..Query::new(&ClusterScope::All, namespace) };
         let tables = self.tables_of(gr);
         let mut entries: Vec<_> = tables.iter().flat_map(|t| t.list(query).entries).collect();
         let revision = self.revision();
@@ -194,7 +193,7 @@ impl Informer {
     ) -> Option<ObjectKey> {
         let _feed = self.feed.lock();
         let scope = &ClusterScope::All;
-        let query = Query { scope, namespace: None, start_after: after, limit: 0, filter: None };
+        let query = Query { start_after: after, ..Query::new(scope, None) };
         let entries: Vec<_> = table.state.read().range(&query).take(n).cloned().collect();
         let last = entries.last().map(|entry| entry.key.clone());
         for entry in entries {

@@ -25,4 +25,4 @@ pub use cursor::{Cursor, WATCH_BATCH_BYTES};
 pub use entry::{Entry, ObjectKey, TableId};
 pub use informer::{Event, Informer};
 pub use notifier::Observer;
-pub use table::{LaggedError, ListResult, Query, Table};
+pub use table::{ClusterSource, LaggedError, ListResult, Query, Table};

@@ -9,20 +9,45 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use fp_base::{ClusterName, ClusterScope, Revision};
 use parking_lot::RwLock;
 
+use crate::entry::cmp_component;
 use crate::ring::Ring;
 use crate::subscription::WatcherState;
 use crate::{Change, ChangeKind, Entry, ObjectKey, TableId};
+
+/// Returns the only clusters that a read across all clusters has to visit. It is called under the
+/// table's lock, so an index that an observer maintains is never behind the table.
+pub type ClusterSource<'a> = &'a (dyn Fn() -> Vec<ClusterName> + Send + Sync);
 
 /// The parameters of a list. A limit of 0 means unlimited.
 #[derive(Clone, Copy)]
 pub struct Query<'a> {
     pub scope: &'a ClusterScope,
+    pub clusters: Option<ClusterSource<'a>>,
     /// `None` for all namespaces or for a cluster-scoped resource.
     pub namespace: Option<&'a str>,
     pub start_after: Option<&'a ObjectKey>,
     pub limit: usize,
     /// Applied before the limit, without holding any lock.
     pub filter: Option<&'a (dyn Fn(&Entry) -> bool + Send + Sync)>,
+}
+
+impl<'a> Query<'a> {
+    /// Selects all objects in a scope and namespace.
+    pub fn new(scope: &'a ClusterScope, namespace: Option<&'a str>) -> Self {
+        Self { scope, clusters: None, namespace, start_after: None, limit: 0, filter: None }
+    }
+
+    /// Returns the scopes to visit, in key order.
+    pub fn scopes(&self) -> Vec<ClusterScope> {
+        let (ClusterScope::All, Some(source)) = (self.scope, self.clusters) else {
+            return vec![self.scope.clone()];
+        };
+        let order = |a: &ClusterName, b: &ClusterName| cmp_component(a.as_str(), b.as_str());
+        let mut clusters = source();
+        clusters.retain(|c| self.start_after.is_none_or(|key| order(c, &key.cluster).is_ge()));
+        clusters.sort_by(order);
+        clusters.into_iter().map(ClusterScope::One).collect()
+    }
 }
 
 /// The result of a list, in key order.
@@ -133,8 +158,7 @@ impl Table {
         if let (ClusterScope::All, None) = (scope, namespace) {
             return state.entries.len() as u64;
         }
-        state.range(&Query { scope, namespace, start_after: None, limit: 0, filter: None }).count()
-            as u64
+        state.range(&Query::new(scope, namespace)).count() as u64
     }
 
     /// Returns the revision of the table's last change. The contents are the same at every revision
@@ -162,7 +186,16 @@ impl State {
         &'s self,
         query: &Query<'s>,
     ) -> impl Iterator<Item = &'s Arc<Entry>> + use<'s> {
-        let (scope, namespace) = (query.scope, query.namespace);
+        let query = *query;
+        query.scopes().into_iter().flat_map(move |scope| self.range_in(scope, query))
+    }
+
+    fn range_in<'s>(
+        &'s self,
+        scope: ClusterScope,
+        query: Query<'s>,
+    ) -> impl Iterator<Item = &'s Arc<Entry>> {
+        let namespace = query.namespace;
         let lower = scope.one().map(|cluster| ObjectKey {
             cluster: cluster.clone(),
             namespace: namespace.unwrap_or_default().into(),
@@ -174,11 +207,11 @@ impl State {
             (Some(lower), None) => Bound::Included(lower),
             (None, None) => Bound::Unbounded,
         };
-        let one = scope.one();
+
         self.entries
             .range((start, Bound::Unbounded))
             .take_while(move |(key, _)| {
-                one.is_none_or(|cluster| {
+                scope.one().is_none_or(|cluster| {
                     key.cluster == *cluster && namespace.is_none_or(|ns| *key.namespace == *ns)
                 })
             })

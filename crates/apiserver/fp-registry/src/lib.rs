@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use fp_base::{ClusterName, ClusterScope, Gr, Revision};
-use fp_informer::{Entry, ObjectKey};
+use fp_informer::{ClusterSource, Entry, ObjectKey};
 use fp_object::Object;
 use fp_schema::ResourceInfo;
 
@@ -66,6 +66,8 @@ pub enum Error {
 pub struct Collection<'a> {
     pub info: &'a Arc<ResourceInfo>,
     pub scope: &'a ClusterScope,
+    /// Lets a list skip clusters. A watch still reports the changes in all of them.
+    pub clusters: Option<ClusterSource<'a>>,
     /// `None` for all namespaces or for a cluster-scoped resource.
     pub namespace: Option<&'a str>,
     /// Includes the objects of all definitions of the resource (every export identity and

@@ -23,6 +23,7 @@ const SUPERSEDED_BYTES_MAX: usize = 64 << 20;
 pub(crate) fn informer_query<'a>(collection: &Collection<'a>, query: &ListQuery<'a>) -> Query<'a> {
     Query {
         scope: collection.scope,
+        clusters: collection.clusters,
         namespace: collection.namespace,
         start_after: query.start_after,
         limit: query.limit,
@@ -58,7 +59,7 @@ pub(crate) async fn list_history(
     query: &ListQuery<'_>,
     at: Revision,
 ) -> Result<Page, Error> {
-    let prefix = shared.prefix(collection)?;
+    let mut scopes = informer_query(collection, query).scopes().into_iter().peekable();
     let mut start_after = match query.start_after {
         Some(key) => Some(shared.key(collection.info, key)?),
         None => None,
@@ -79,10 +80,11 @@ pub(crate) async fn list_history(
         tables.iter().filter_map(|table| table.get(&key)).find(|e| e.revision == row.revision)
     };
     let (mut entries, mut n_bytes) = (Vec::new(), 0);
-    loop {
+    while let Some(scope) = scopes.peek() {
+        let prefix = shared.prefix(&Collection { scope, ..collection.clone() })?;
         let page_query = fp_store::ListQuery {
             prefix: &prefix,
-            start_after: start_after.as_deref(),
+            start_after: start_after.as_deref().filter(|key| key[..] >= prefix[..]),
             limit: HISTORY_PAGE_ROWS,
             at,
         };
@@ -114,7 +116,8 @@ pub(crate) async fn list_history(
         }
         match rows.rows.last() {
             Some(last) if rows.more => start_after = Some(last.key.clone()),
-            _ => return Ok(new_page(entries, at, false, Some(0))),
+            _ => drop(scopes.next()),
         }
     }
+    Ok(new_page(entries, at, false, Some(0)))
 }

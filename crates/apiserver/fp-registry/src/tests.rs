@@ -52,6 +52,7 @@ async fn writers_read_their_own_writes() {
         let collection = Collection {
             info: &harness.configmaps,
             scope: &root(),
+            clusters: None,
             namespace: Some("n3"),
             mixed: false,
         };
@@ -220,6 +221,7 @@ async fn pages_share_one_revision() {
             let collection = Collection {
                 info: &harness.configmaps,
                 scope: &ClusterScope::All,
+                clusters: None,
                 namespace: Some("n"),
                 mixed: false,
             };

@@ -70,7 +70,8 @@ pub(crate) async fn start(
             if fresh {
                 shared.wait_until_fresh(Freshness::Newest).await?;
             }
-            let (entries, cursor) = table.snapshot(collection.scope, collection.namespace);
+            let (entries, cursor) =
+                table.snapshot(collection.scope, collection.clusters, collection.namespace);
             (Some(entries), ChangeSource::Ring(cursor))
         }
     };
@@ -189,6 +190,7 @@ impl StoreWatch {
         Collection {
             info: &self.info,
             scope: &self.scope,
+            clusters: None,
             namespace: self.namespace.as_deref(),
             mixed: self.mixed,
         }

@@ -133,8 +133,7 @@ pub(crate) async fn purge(
         if gr == except {
             continue;
         }
-        let all =
-            Query { scope: &scope, namespace: None, start_after: None, limit: 0, filter: None };
+        let all = Query::new(&scope, None);
         remaining.extend(table.list(all).entries.iter().map(|entry| {
             shared.layout.join(&KeyParts {
                 group: &gr.group,

@@ -32,6 +32,11 @@ const CANCELLED: u16 = 499;
 /// they hold no seat, so they only wait briefly.
 const AUDIT_WAIT: Duration = Duration::from_secs(10);
 const AUDIT_WAIT_IF_FAILED: Duration = Duration::from_millis(100);
+/// The bounds of the interval at which an idle watch repeats its gate's check.
+const RECHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
+/// That interval, as a multiple of the time that the last check took.
+const RECHECK_IDLE_FACTOR: u32 = 2000;
 
 /// The user of a request that has not been authenticated.
 static EMPTY_USER: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
@@ -103,6 +108,21 @@ pub fn new_id() -> String {
 }
 
 impl Recheck {
+    /// Waits until the gate denies the request. Tenants can make a check expensive, so a slow one
+    /// is repeated less often.
+    pub async fn wait_until_denied(&self) {
+        let mut interval = RECHECK_INTERVAL_MIN;
+        loop {
+            tokio::time::sleep(interval).await;
+            let started = Instant::now();
+            if !self.is_allowed().await {
+                return;
+            }
+            interval = (started.elapsed() * RECHECK_IDLE_FACTOR)
+                .clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL_MAX);
+        }
+    }
+
     pub async fn is_allowed(&self) -> bool {
         (self.gate)(&self.action.attributes(&self.user, self.cluster.as_ref())).await.allowed()
     }
@@ -190,10 +210,7 @@ impl RequestContext {
             authorize::check_names(path)?;
         }
         let attributes = self.action.attributes(&self.user, self.cluster.as_ref());
-        let verdict = self.verdict.insert(match &self.surface.gate {
-            Some(gate) => gate(&attributes).await,
-            None => self.surface.authorizer.authorize(&attributes).await,
-        });
+        let verdict = self.verdict.insert(self.surface.authorize(&attributes).await);
         if verdict.allowed() {
             Ok(Authorized(()))
         } else {

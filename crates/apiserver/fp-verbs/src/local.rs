@@ -156,7 +156,8 @@ impl LocalClient {
         namespace: Option<&str>,
     ) -> Result<Vec<Arc<Entry>>, Status> {
         let info = self.resolve(scope, gvr)?;
-        let collection = fp_registry::Collection { info: &info, scope, namespace, mixed: false };
+        let collection =
+            fp_registry::Collection { info: &info, scope, clusters: None, namespace, mixed: false };
         let query =
             ListQuery { freshness: Freshness::Newest, start_after: None, limit: 0, filter: None };
         let page = self.surface.backend.list(collection, query).await;
@@ -332,6 +333,18 @@ impl LocalClient {
         uid: &str,
         change: impl Fn(&mut Object) + Send + Sync,
     ) -> Result<(), Status> {
+        self.rewrite_metadata(object_ref, uid, Revision::ZERO, change).await
+    }
+
+    /// Like [`LocalClient::change_metadata`], but writes an object that is older than
+    /// `rewrite_before` even if nothing changes, so that watches report it again.
+    pub async fn rewrite_metadata(
+        &self,
+        object_ref: ObjectRef<'_>,
+        uid: &str,
+        rewrite_before: Revision,
+        change: impl Fn(&mut Object) + Send + Sync,
+    ) -> Result<(), Status> {
         let (scope, info) =
             (ClusterScope::One(object_ref.cluster.clone()), self.resolve_ref(object_ref)?);
         let mut ignored_warnings = Vec::new();
@@ -343,7 +356,8 @@ impl LocalClient {
             &mut ignored_warnings,
         )?;
         let context = self.begin_request(Verb::Patch, object_ref, Subresource::Main, || None);
-        run(context, pin!(metadata::change(&mut write, uid, change)), |_| None).await
+        run(context, pin!(metadata::change(&mut write, uid, rewrite_before, change)), |_| None)
+            .await
     }
 
     /// Builds the context of a write. `object` is only called if the audit policy records request
@@ -385,6 +399,7 @@ impl LocalClient {
         let resolved = ResolvedRequest {
             surface: &self.surface,
             user: &self.user,
+            authorized_user: &self.user,
             reservation: None,
             scope,
             info,

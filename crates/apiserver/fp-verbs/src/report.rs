@@ -1,7 +1,7 @@
 //! Reports finished requests to traces, logs and metrics.
 
 pub(crate) mod audit;
-mod metrics;
+pub(crate) mod metrics;
 mod throttle;
 pub mod usage;
 

@@ -22,6 +22,8 @@ use crate::view::{self, ObjectView};
 pub struct ResolvedRequest<'a> {
     pub surface: &'a Surface,
     pub user: &'a User,
+    /// The user that was authorized. It differs from `user` if a gate has chosen another one.
+    pub authorized_user: &'a User,
     /// `None` for the server's internal requests.
     pub reservation: Option<&'a MemoryReservation>,
     pub scope: &'a ClusterScope,
@@ -54,7 +56,13 @@ impl<'a> ResolvedRequest<'a> {
 
     pub fn collection(&self) -> Collection<'a> {
         let namespace = (!self.namespace.is_empty()).then_some(self.namespace);
-        Collection { info: self.info, scope: self.scope, namespace, mixed: self.mixed }
+        Collection {
+            info: self.info,
+            scope: self.scope,
+            clusters: None,
+            namespace,
+            mixed: self.mixed,
+        }
     }
 
     /// Converts an entry to the request's version for the response.

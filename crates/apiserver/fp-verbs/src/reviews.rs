@@ -1,10 +1,10 @@
-//! Access, rules and self-subject reviews. These resources are evaluated on create and never
+//! Access, rules, token and self-subject reviews. These resources are evaluated on create and never
 //! stored.
 //!
 //! Sources: Kubernetes' `registry/authorization/*/rest.go`, `apis/authorization/validation`,
 //! `registry/authentication/selfsubjectreview`.
 
-use fp_auth::{Attributes, Decision, User};
+use fp_auth::{Attributes, Credentials, Decision, User};
 use fp_go::time;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
@@ -16,6 +16,7 @@ use crate::request::body::{self, ExpectedType};
 use crate::request::options::{WriteKind, WriteOptions};
 use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
+use crate::surface::TokenReviewer;
 use crate::write::fields::{self, Author};
 
 pub async fn create(
@@ -24,9 +25,7 @@ pub async fn create(
     warnings: &mut Vec<String>,
 ) -> Result<Response, Status> {
     let options = WriteOptions::parse(&request.query, WriteKind::Create)?;
-    if let Some(feature) = resolved.info.strategy.and_then(|s| s.unimplemented_feature) {
-        return Err(Status::not_implemented(feature));
-    }
+
     let expected = ExpectedType { info: resolved.info, version: resolved.version };
     let mut object =
         body::decode(expected, request.media, &request.body, options.fields, warnings)?;
@@ -43,6 +42,7 @@ pub async fn create(
         }
         "selfsubjectrulesreviews" => review_rules(resolved, &mut object).await?,
         "selfsubjectreviews" => review_self(resolved.user, &mut object),
+        "tokenreviews" => review_token(&resolved.surface.token_reviewer, &mut object).await?,
         other => return Err(Status::not_implemented(other)),
     }
     Ok(Response::Plain { code: 201, object, proto: resolved.info.proto })
@@ -160,7 +160,34 @@ async fn review_rules(resolved: ResolvedRequest<'_>, review: &mut Object) -> Res
     Ok(())
 }
 
+async fn review_token(reviewer: &TokenReviewer, review: &mut Object) -> Result<(), Status> {
+    let token = review.text(&["spec", "token"]).filter(|token| !token.is_empty());
+    if token.is_none() {
+        return Err(Status::bad_request("token is required for TokenReview in authentication"));
+    }
+    let audiences = review.at(&["spec", "audiences"]).and_then(Value::as_array);
+    let is_for_server = audiences
+        .is_none_or(|list| list.is_empty() || list.iter().any(|a| *a == reviewer.audience));
+    let status = match reviewer
+        .authenticator
+        .authenticate(&Credentials { token, client_cert: None })
+        .await
+    {
+        Ok(Some(user)) if is_for_server => {
+            json!({ "authenticated": true, "user": user_info(&user), "audiences": [reviewer.audience] })
+        }
+        _ => json!({ "user": {}, "error": "invalid bearer token" }),
+    };
+    review.insert("status".into(), status);
+    Ok(())
+}
+
 fn review_self(user: &User, review: &mut Object) {
+    review.insert("metadata".into(), json!({ "creationTimestamp": time::now() }));
+    review.insert("status".into(), json!({ "userInfo": user_info(user) }));
+}
+
+fn user_info(user: &User) -> Object {
     let mut info = Object::new();
     if !user.name.is_empty() {
         info.insert("username".into(), user.name.as_str().into());
@@ -174,6 +201,5 @@ fn review_self(user: &User, review: &mut Object) {
     if !user.extra.is_empty() {
         info.insert("extra".into(), json!(user.extra));
     }
-    review.insert("metadata".into(), json!({ "creationTimestamp": time::now() }));
-    review.insert("status".into(), json!({ "userInfo": info }));
+    info
 }

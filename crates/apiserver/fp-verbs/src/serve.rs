@@ -69,6 +69,7 @@ async fn route(
     let custom = info.strategy.is_none();
     let mixed = scope.one().is_none()
         && request.partial
+        && !surface.resolver.is_virtual()
         && path.identity.is_none()
         && custom
         && !matches!(info.origin, Origin::System { .. });
@@ -78,6 +79,7 @@ async fn route(
     let resolved = ResolvedRequest {
         surface,
         user: context.acting_user(),
+        authorized_user: &context.user,
         reservation: Some(reservation),
         scope,
         info: &info,

@@ -22,6 +22,7 @@ use crate::webhook_client::WebhookClient;
 pub struct Surface {
     pub directory: Arc<dyn Directory>,
     pub resolver: Arc<dyn Resolver>,
+    pub token_reviewer: Arc<TokenReviewer>,
     pub authorizer: Arc<dyn fp_auth::Authorizer>,
     /// Authorizes the requests to a virtual workspace. If this is set, `authorizer` only handles
     /// secondary checks, such as impersonation and access reviews.
@@ -35,6 +36,23 @@ pub struct Surface {
     pub pool: Arc<Pool>,
     pub auditor: Option<Arc<fp_audit::Auditor>>,
     pub usage: Arc<Usage>,
+}
+
+impl Surface {
+    /// Authorizes a request with the gate or, if there is none, with the authorizer.
+    pub async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
+        match &self.gate {
+            Some(gate) => gate(attributes).await,
+            None => self.authorizer.authorize(attributes).await,
+        }
+    }
+}
+
+/// Evaluates TokenReviews.
+pub struct TokenReviewer {
+    pub authenticator: Arc<dyn fp_auth::Authenticator>,
+    /// The server's own audience. A token that names no audience is only valid for this one.
+    pub audience: String,
 }
 
 /// Decides whether a request may enter a virtual workspace, and as which user.
@@ -105,6 +123,15 @@ pub enum Resolution {
     Unavailable(String),
 }
 
+impl Resolution {
+    pub fn found(self) -> Option<Arc<ResourceInfo>> {
+        match self {
+            Self::Found(info) => Some(info),
+            Self::Unknown | Self::Unavailable(_) => None,
+        }
+    }
+}
+
 /// Looks up resource definitions in one cluster or across all clusters.
 pub trait Resolver: Send + Sync + 'static {
     /// Resolves a resource. `identity` is the export identity from a `resource:identity` URL.
@@ -130,8 +157,9 @@ pub trait Resolver: Send + Sync + 'static {
         scope: &ClusterScope,
         info: &ResourceInfo,
     ) -> Option<watch::Receiver<bool>>;
-    /// Returns whether discovery uses the format of kcp's virtual workspaces.
-    fn has_virtual_discovery(&self) -> bool {
+    /// Returns whether this is the resolver of a virtual workspace. It has its own discovery format
+    /// and no mixed reads.
+    fn is_virtual(&self) -> bool {
         false
     }
 }

@@ -1,27 +1,29 @@
 //! The APIBinding controller.
 
+mod claims;
 pub mod conflict;
 mod locks;
 pub mod plan;
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use fp_base::ClusterName;
+use fp_base::{ClusterName, ClusterScope, Gr, Segment};
 use fp_go::time;
-use fp_informer::{Change, Entry, ObjectKey};
+use fp_informer::{Change, Entry, ObjectKey, TableId};
 use fp_kcp::api::{self, ApiBindingSpec, ApiBindingStatus, ApiExportSpec};
 use fp_kcp::names::{self, group, system};
 use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
+use self::conflict::{ExistingDefinition, ExistingDefinitions, Holder};
+use self::plan::{ApiBindingSnapshot, Binding, ExportedResource};
+use crate::action::{self, Action, Plan};
+use crate::builtin_names;
 use crate::context::{ControllerContext, key};
 use crate::routes::{Controller, Keys, Route};
-use crate::{action, builtin_names};
-use conflict::{ExistingDefinition, ExistingDefinitions, Holder};
-use plan::{ApiBindingSnapshot, Binding, ExportedResource};
 
 pub const CONTROLLER: Controller = Controller {
     name: "kcp-apibinding",
@@ -62,12 +64,10 @@ fn bindings(context: &ControllerContext) -> Arc<fp_informer::Table> {
     context.system_table(group::APIS, "apibindings")
 }
 
-/// Finds the clusters that bind an export, using the label that admission maintains.
+/// Finds the clusters that bind an export.
 fn keys_for_export(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
     let label = fp_kcp::hash::export_label(&object_key.cluster, &object_key.name);
-    let all = context.in_all_clusters(&bindings(context));
-    let binds = |e: &&Arc<Entry>| e.label(names::EXPORT_LABEL) == Some(&label);
-    all.iter().filter(binds).map(|e| cluster_key(&e.key.cluster)).collect()
+    context.consumers.of(&label).iter().map(cluster_key).collect()
 }
 
 /// Finds the clusters that are waiting for a schema or its bound CRD. A binding is waiting until
@@ -90,11 +90,11 @@ fn keys_for_schema(context: &ControllerContext, object_key: &ObjectKey) -> Vec<O
     all.iter().filter(is_waiting).map(|e| cluster_key(&e.key.cluster)).collect()
 }
 
-/// Finds the clusters with a binding that is not bound yet. Searching the raw JSON is safe: a
-/// binding has no other `phase` field, and quotes inside a string would be escaped.
-fn keys_of_unbound(context: &ControllerContext) -> Vec<ObjectKey> {
+/// Finds the clusters with a binding that uses a bound CRD, or that may be waiting for it.
+fn keys_for_deleted_crd(context: &ControllerContext, name: &str) -> Vec<ObjectKey> {
     let all = context.in_all_clusters(&bindings(context));
-    let is_waiting = |e: &&Arc<Entry>| !e.json_contains(r#""phase":"Bound""#);
+    let is_waiting =
+        |e: &&Arc<Entry>| e.json_contains(name) || e.json_contains("WaitingForEstablished");
     all.iter().filter(is_waiting).map(|e| cluster_key(&e.key.cluster)).collect()
 }
 
@@ -106,7 +106,7 @@ fn keys_for_crd(context: &ControllerContext, object_key: &ObjectKey) -> Vec<Obje
         };
         match bound_crd(context, &object_key.name).and_then(schema) {
             Some(schema) => keys_for_schema(context, &schema),
-            None => keys_of_unbound(context),
+            None => keys_for_deleted_crd(context, &object_key.name),
         }
     } else if object_key.cluster == ClusterName::system(system::SYSTEM_CRDS) {
         // A system CRD is served in every cluster, so it may conflict with any binding.
@@ -131,6 +131,43 @@ fn bound_crd(context: &ControllerContext, name: &str) -> Option<Arc<Object>> {
 }
 
 impl ApiBindings {
+    /// See [`Binding::stranded`].
+    fn stranded_resource(
+        &self,
+        cluster: &ClusterName,
+        binding: &Object,
+        export: &Object,
+    ) -> Option<Gr> {
+        let identity = export.text(&["status", "identityHash"])?;
+        let status: ApiBindingStatus = api::parse_field(binding, "status");
+        let mut changed =
+            status.bound_resources.iter().filter(|bound| bound.schema.identity_hash != identity);
+        changed.find_map(|bound| {
+            let table = TableId {
+                gr: Gr::new(&bound.group, &bound.resource),
+                segment: Segment::Identity(bound.schema.identity()?),
+            };
+            let n_objects =
+                self.0.informer.table(&table).count(&ClusterScope::One(cluster.clone()), None);
+            (n_objects > 0).then_some(table.gr)
+        })
+    }
+
+    /// Creates a plan's bound CRDs one by one, and returns the errors of the invalid ones.
+    async fn rejected_crds(&self, plan: Plan) -> BTreeMap<String, String> {
+        let mut rejected = BTreeMap::new();
+        for action in plan.stages.into_iter().flatten() {
+            let Action::Create { target, object } = action else { continue };
+            let name = object.name().to_owned();
+            if let Err(error) = self.0.create(&target, object).await
+                && error.code == 422
+            {
+                rejected.insert(name, error.message.clone());
+            }
+        }
+        rejected
+    }
+
     fn exported_resources(&self, cluster: &ClusterName, export: &Object) -> Vec<ExportedResource> {
         let spec: ApiExportSpec = api::parse_field(export, "spec");
         let schemas = self.0.system_table(group::APIS, "apiresourceschemas");
@@ -219,6 +256,9 @@ impl Reconciler for ApiBindings {
                 export: export.as_ref().map(|(cluster, export)| (cluster, &**export)),
                 exported,
                 others: &others,
+                stranded: export.as_ref().and_then(|(_, export)| {
+                    self.stranded_resource(&object_key.cluster, object, export)
+                }),
             })
             .collect();
         let logical_cluster = context.logical_cluster(&object_key.cluster);
@@ -228,8 +268,19 @@ impl Reconciler for ApiBindings {
             logical_cluster: logical_cluster.as_ref(),
             bindings: &bindings,
             crds: &crds,
+            rejected_crds: &BTreeMap::new(),
             now: &time::now(),
         };
-        Ok(action::run(context, plan::plan(&snapshot)).await?)
+        match action::run(context, plan::plan(&snapshot)).await {
+            Err(error) if error.code == 422 => {
+                let rejected_crds = &self.rejected_crds(plan::plan(&snapshot)).await;
+                Ok(action::run(
+                    context,
+                    plan::plan(&ApiBindingSnapshot { rejected_crds, ..snapshot }),
+                )
+                .await?)
+            }
+            outcome => Ok(outcome?),
+        }
     }
 }

@@ -7,6 +7,7 @@ use fp_go::time;
 use fp_informer::{Entry, Informer, ObjectKey, Query, Table, TableId};
 use fp_kcp::admission::TypeLookup;
 use fp_kcp::api::{self, ApiBindingSpec, ShardSpec, TypeRef};
+use fp_kcp::consumers::Consumers;
 use fp_kcp::directory::Paths;
 use fp_kcp::names::{self, group};
 use fp_kcp::resolver::ShardResolver;
@@ -39,6 +40,7 @@ pub struct Config {
 pub struct ControllerContext {
     pub informer: Arc<Informer>,
     pub paths: Arc<Paths>,
+    pub consumers: Arc<Consumers>,
     pub resolver: Arc<ShardResolver>,
     /// Acts as a member of `system:masters`.
     pub client: LocalClient,
@@ -61,7 +63,7 @@ impl ControllerContext {
 
     /// Returns the table of a system CRD (`apis.kcp.io`, `core.kcp.io/logicalclusters`).
     pub fn system_table(&self, group: &str, resource: &str) -> Arc<Table> {
-        self.table(group, resource, Segment::CustomResources)
+        fp_kcp::indexes::system_table(&self.informer, group, resource)
     }
 
     /// Returns the identity of an export in `root`, if it has one yet.
@@ -86,8 +88,7 @@ impl ControllerContext {
 
     /// Returns the table that holds a resource's objects.
     pub fn table_of(&self, info: &ResourceInfo) -> Arc<Table> {
-        let info = fp_builtin::stored_as(info).map_or(info, |stored| stored);
-        self.table(&info.gr.group, &info.gr.resource, info.segment.clone())
+        self.informer.table(&fp_kcp::claims::table_of(info))
     }
 
     pub fn workspaces(&self) -> Option<Arc<Table>> {
@@ -146,7 +147,7 @@ impl ControllerContext {
         scope: &ClusterScope,
         namespace: Option<&str>,
     ) -> Vec<Arc<Entry>> {
-        table.list(Query { scope, namespace, start_after: None, limit: 0, filter: None }).entries
+        table.list(Query::new(scope, namespace)).entries
     }
 
     /// Resolves a path or cluster name to a cluster.
@@ -289,6 +290,9 @@ pub mod gvr {
     }
     pub fn endpoint_slices() -> Gvr {
         Gvr::new("apis.kcp.io", "v1alpha1", "apiexportendpointslices")
+    }
+    pub fn topology(resource: &str) -> Gvr {
+        Gvr::new("topology.kcp.io", "v1alpha1", resource)
     }
     pub fn crds() -> Gvr {
         Gvr::new("apiextensions.k8s.io", "v1", "customresourcedefinitions")

@@ -1,18 +1,18 @@
-//! Deletes bound CRDs that are at least 30 minutes old and no longer used by any binding.
+//! Deletes bound CRDs that no binding has used for 30 minutes.
 
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use fp_base::ClusterName;
-use fp_go::time;
 use fp_informer::ObjectKey;
-use fp_kcp::api::{self, ApiBindingStatus};
 use fp_kcp::names::{group, system};
 use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
+use parking_lot::Mutex;
 
-use crate::context::{ControllerContext, cluster_scoped, gvr, timestamp_secs, unix_secs};
+use crate::context::{ControllerContext, cluster_scoped, gvr};
 use crate::routes::{Controller, Keys, Route};
 
 pub const CONTROLLER: Controller = Controller {
@@ -23,13 +23,18 @@ pub const CONTROLLER: Controller = Controller {
         keys: Keys::Own,
     }],
     watch: None,
-    build: |context| Arc::new(Cleanup(context)),
+    build: |context| Arc::new(Cleanup { context, unused_since: Mutex::default() }),
 };
 
-/// The minimum age at which a bound CRD is deleted, and the interval between checks.
-const AGE_MIN: Duration = Duration::from_secs(30 * 60);
+/// How long a bound CRD must have been unused before it is deleted.
+const UNUSED_MIN: Duration = Duration::from_secs(30 * 60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
-struct Cleanup(Arc<ControllerContext>);
+struct Cleanup {
+    context: Arc<ControllerContext>,
+    /// When each CRD was first seen unused. A new leader starts counting again.
+    unused_since: Mutex<HashMap<Arc<str>, Instant>>,
+}
 
 #[async_trait]
 impl Reconciler for Cleanup {
@@ -42,32 +47,27 @@ impl Reconciler for Cleanup {
     }
 
     async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
-        let context = &self.0;
+        let context = &self.context;
         if object_key.cluster != ClusterName::system(system::BOUND_CRDS) {
             return Ok(Next::Done);
         }
         let table = context.builtin_table(group::APIEXTENSIONS, "customresourcedefinitions");
+        let name = &object_key.name;
+        let unused_since = self.unused_since.lock().remove(name);
         let Some(entry) = table.get(object_key) else { return Ok(Next::Done) };
-        let crd = entry.object();
-        let age = unix_secs(&time::now()) - timestamp_secs(&crd, "creationTimestamp");
-        let is_used = || {
-            let bindings =
-                context.in_all_clusters(&context.system_table(group::APIS, "apibindings"));
-            bindings.iter().filter(|b| b.json_contains(&object_key.name)).any(|b| {
-                let status: ApiBindingStatus = api::parse_field(&b.object(), "status");
-                status.bound_resources.iter().any(|r| *r.schema.uid == *object_key.name)
-            })
-        };
-        if age >= AGE_MIN.as_secs() as i64 && !is_used() {
-            context
-                .delete(
-                    &cluster_scoped(&object_key.cluster, gvr::crds()),
-                    &object_key.name,
-                    crd.uid(),
-                )
-                .await?;
-            return Ok(Next::Done);
+        if !context.resolver.is_bound_crd_used(name) {
+            let since = unused_since.unwrap_or_else(Instant::now);
+            self.unused_since.lock().insert(name.clone(), since);
+            if since.elapsed() >= UNUSED_MIN {
+                context
+                    .delete(
+                        &cluster_scoped(&object_key.cluster, gvr::crds()),
+                        name,
+                        entry.metadata().uid(),
+                    )
+                    .await?;
+            }
         }
-        Ok(Next::After(AGE_MIN))
+        Ok(Next::After(CHECK_INTERVAL))
     }
 }

@@ -28,7 +28,11 @@ pub const CONTROLLER: Controller = Controller {
             keys: Keys::Lookup(slices_mentioning),
         },
         Route { group: group::CORE, resource: "shards", keys: Keys::Lookup(all_slices) },
-        Route { group: group::APIS, resource: "apibindings", keys: Keys::Change(keys_for_binding) },
+        Route {
+            group: group::APIS,
+            resource: "apibindings",
+            keys: Keys::Indirect(export_of_binding, outdated_slices),
+        },
     ],
     watch: None,
     build: |context| Arc::new(EndpointSlices(context)),
@@ -49,12 +53,17 @@ fn slices(context: &ControllerContext, predicate: impl Fn(&Entry) -> bool) -> Ve
     slices.iter().filter(|slice| predicate(slice)).map(|slice| slice.key.clone()).collect()
 }
 
-/// Finds the slice to update when an export gains or loses a binding, which may be its first or
-/// last on this shard.
-///
-/// This only finds the default slice, which has the export's name and is in the cluster recorded in
-/// the binding's status. Other slices are updated the next time the export changes.
-fn keys_for_binding(change: &Change) -> Vec<ObjectKey> {
+/// Finds the slices that may have to add or remove this shard's endpoint for an export.
+fn outdated_slices(context: &ControllerContext, export: &ObjectKey) -> Vec<ObjectKey> {
+    let has_bindings = has_bindings(context, &export.cluster, &export.name);
+    let url = format!("/services/apiexport/{}/{}\"", export.cluster, export.name);
+    slices(context, |slice| {
+        slice.json_contains(&export.name) && slice.json_contains(&url) != has_bindings
+    })
+}
+
+/// Returns the key of an export that has gained or lost a binding.
+fn export_of_binding(change: &Change) -> Vec<ObjectKey> {
     let has_export_cluster = |old: &Arc<Entry>| old.json_contains("\"apiExportClusterName\"");
     let is_same = |old: &&Arc<Entry>| {
         old.label(names::EXPORT_LABEL) == change.entry.label(names::EXPORT_LABEL)
@@ -122,11 +131,7 @@ impl Reconciler for EndpointSlices {
     }
 }
 
-/// Returns whether an export has any binding. Stops at the first match, because a popular export
-/// has one in every workspace.
 fn has_bindings(context: &ControllerContext, cluster: &fp_base::ClusterName, export: &str) -> bool {
     let label = fp_kcp::hash::export_label(cluster, export);
-    context
-        .system_table(group::APIS, "apibindings")
-        .any(|e| e.label(names::EXPORT_LABEL) == Some(&label))
+    context.consumers.binds(&fp_base::ClusterScope::All, &label)
 }

@@ -34,6 +34,8 @@ pub enum Keys {
     Change(fn(&Change) -> Vec<ObjectKey>),
     /// Looks up other objects to find the keys. This runs in a separate worker.
     Lookup(fn(&ControllerContext, &ObjectKey) -> Vec<ObjectKey>),
+    /// Derives keys as `Change` does, and passes each one to a `Lookup`.
+    Indirect(fn(&Change) -> Vec<ObjectKey>, fn(&ControllerContext, &ObjectKey) -> Vec<ObjectKey>),
 }
 
 /// Maps a change of any resource to a controller's keys.
@@ -98,7 +100,7 @@ pub fn start(
         for route in controller.routes {
             let feed = match route.keys {
                 Keys::Own | Keys::Change(_) => queue.clone(),
-                Keys::Lookup(lookup) => {
+                Keys::Lookup(lookup) | Keys::Indirect(_, lookup) => {
                     let inbox = runner.queue(&format!("{}/{}", controller.name, route.resource));
                     let mapper = Mapper {
                         name: controller.name,
@@ -155,7 +157,7 @@ impl Feeds {
 fn enqueue_change((route, queue): &Feed, change: &Change, backlog_revision: Option<Revision>) {
     match route.keys {
         Keys::Own | Keys::Lookup(_) => add(queue, change.entry.key.clone(), backlog_revision),
-        Keys::Change(keys) => {
+        Keys::Change(keys) | Keys::Indirect(keys, _) => {
             keys(change).into_iter().for_each(|key| add(queue, key, backlog_revision))
         }
     }

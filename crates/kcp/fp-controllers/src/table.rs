@@ -2,9 +2,9 @@
 
 use crate::routes::Controller;
 use crate::{
-    api_binding, api_binding_deletion, api_export, cluster_roles, crd, crd_cleanup, endpoint_slice,
-    garbage, logical_cluster, logical_cluster_deletion, namespace, namespace_defaults, replicate,
-    workspace, workspace_type,
+    api_binding, api_binding_deletion, api_export, claim_labels, cluster_roles, crd, crd_cleanup,
+    endpoint_slice, garbage, logical_cluster, logical_cluster_deletion, namespace,
+    namespace_defaults, partition_set, replicate, workspace, workspace_type,
 };
 
 pub const CONTROLLERS: &[Controller] = &[
@@ -16,6 +16,8 @@ pub const CONTROLLERS: &[Controller] = &[
     endpoint_slice::CONTROLLER,
     api_binding::CONTROLLER,
     api_binding_deletion::CONTROLLER,
+    claim_labels::CONTROLLER,
+    partition_set::CONTROLLER,
     crd::CONTROLLER,
     crd_cleanup::CONTROLLER,
     namespace::CONTROLLER,

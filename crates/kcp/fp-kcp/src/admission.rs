@@ -4,6 +4,7 @@
 //! review in the relevant cluster.
 
 mod binding;
+mod claims;
 mod context;
 pub mod counts;
 mod endpointslice;
@@ -27,6 +28,7 @@ use fp_admission::Plugin;
 use fp_admission::namespace::NamespaceLifecycle;
 
 pub use self::context::{PluginContext, TypeLookup};
+pub use self::errors::forbidden;
 use crate::names::{self, group};
 
 /// Returns kcp's plugins in the order in which they run.
@@ -65,6 +67,7 @@ pub fn plugins(context: &PluginContext) -> Vec<Arc<dyn Plugin>> {
         Arc::new(reserved::Names),
         Arc::new(reserved::BoundResources(context.resolver.clone())),
         Arc::new(reserved::RoleNames(context.rbac.clone())),
+        Arc::new(claims::PermissionClaims(context.consumers.clone())),
         Arc::new(path::PathAnnotation(context.paths.clone())),
         Arc::new(objectcount::ObjectCountLimit(context.clone())),
         Arc::new(sizes::SizeLimit(context.clone())),

@@ -302,6 +302,17 @@ pub struct PermissionClaim {
     pub state: String,
 }
 
+impl PermissionClaim {
+    pub fn is_accepted(&self) -> bool {
+        self.state == "Accepted"
+    }
+
+    /// Returns the key that pairs a binding's claim with the export's. kcp sorts claims by it.
+    pub fn key(&self) -> String {
+        format!("{}/{}/{}", self.resource, self.group, self.identity_hash)
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ApiBindingSpec {
@@ -328,6 +339,7 @@ pub struct BindingExport {
 pub struct ApiBindingStatus {
     pub api_export_cluster_name: String,
     pub bound_resources: Vec<BoundResource>,
+    pub export_permission_claims: Vec<PermissionClaim>,
     /// `Binding`, `Bound` or empty.
     pub phase: String,
 }

@@ -11,11 +11,11 @@ use std::sync::{Arc, LazyLock};
 use async_trait::async_trait;
 use fp_auth::rbac::{Rbac, RuleSources};
 use fp_auth::{Attributes, Authorizer, Check, Decision, Rules, User, Verdict, effective};
-use fp_base::{ClusterName, ClusterScope, Segment};
+use fp_base::{ClusterName, ClusterScope};
 
-use crate::api::{ApiExportSpec, Phase};
+use crate::api::Phase;
 use crate::clusters::Clusters;
-use crate::named::NamedIndex;
+use crate::exports::Exports;
 use crate::names::{self, group, groups};
 use crate::resolver::ShardResolver;
 
@@ -35,8 +35,7 @@ pub struct WorkspaceAuthorizer {
     pub clusters: Arc<Clusters>,
     pub rbac: Arc<Rbac>,
     pub resolver: Arc<ShardResolver>,
-    /// APIExports, in the segment `customresources`.
-    pub exports: Arc<NamedIndex<ApiExportSpec>>,
+    pub exports: Arc<Exports>,
 }
 
 /// The result of a single check.
@@ -203,15 +202,13 @@ impl WorkspaceAuthorizer {
         };
         // If the export is missing, its policy is unknown. kcp then allows everything, but we only
         // let consumers read and delete their objects.
-        let Some(export) = self.exports.get(&Segment::CustomResources, &export_cluster, &name)
-        else {
+        let Some(export) = self.exports.get(&export_cluster, &name) else {
             if matches!(request.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
                 return Ok(());
             }
             return Err(Denial::denied(format!("export {export_cluster}:{name} no longer exists")));
         };
-        let policy = export.value.maximal_permission_policy.as_ref();
-        if policy.is_none_or(|p| p.local.is_none()) {
+        if !export.has_policy {
             return Ok(());
         }
         let allows = |user: &User| {
@@ -298,7 +295,7 @@ mod tests {
                 clusters: Arc::default(),
                 rbac: Arc::default(),
                 resolver: Arc::new(ShardResolver::new(Vec::new())),
-                exports: Arc::new(NamedIndex::new(|o| crate::api::parse_field(o, "spec"))),
+                exports: Arc::default(),
             });
             for object in crate::assets::parse_list(crate::assets::ADMIN_KUBE_RBAC)
                 .into_iter()
@@ -465,7 +462,7 @@ mod tests {
             "metadata": {"name": "tenancy.kcp.io", "annotations": {names::PATH: "root"}},
             "spec": {"maximalPermissionPolicy": {"local": {}}},
         });
-        fixture.0.exports.apply(&Segment::CustomResources, &export, Some(&entry(&export, object)));
+        fixture.0.exports.apply(&export, Some(&entry(&export, object)));
         let binding = key("team", "", "b");
         let identity = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
         let object = json!({

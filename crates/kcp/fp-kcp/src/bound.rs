@@ -4,8 +4,11 @@
 //! Follows kcp's `pkg/reconciler/apis/apibinding` (`GenerateBoundCRD`). The CRD is named after the
 //! schema's UID, so there is only one, however many workspaces bind the schema.
 
+use fp_base::{Identity, Segment};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
+use fp_schema::crd::from_crd;
+use fp_schema::{Origin, ResourceInfo};
 use serde_json::json;
 
 use crate::names::{self, system};
@@ -54,6 +57,12 @@ pub fn crd(schema: &Object) -> Result<Object, Error> {
         Value::Object(crd) => Ok(crd),
         _ => unreachable!("built from an object literal"),
     }
+}
+
+/// Compiles a schema that has no bound CRD. Returns `None` if it is invalid.
+pub fn definition(schema: &Object, identity: &Identity) -> Option<ResourceInfo> {
+    let origin = Origin::Bound { name: schema.uid().into(), schema_name: schema.name().into() };
+    from_crd(&crd(schema).ok()?, Segment::Identity(identity.clone()), origin).ok()
 }
 
 fn version(mut version: Value) -> Value {

@@ -3,20 +3,26 @@
 use std::sync::Arc;
 
 use fp_auth::rbac::{self, Rbac};
-use fp_base::Segment;
-use fp_informer::{Change, ChangeKind, Informer, TableId};
-use fp_object::Object;
+use fp_base::{Gr, Segment};
+use fp_informer::{Change, ChangeKind, Informer, Table, TableId};
 use fp_schema::ResourceInfo;
 
 use crate::admission::TypeLookup;
 use crate::admission::counts::{ObjectCounts, SizeLimits};
-use crate::api::{self, ApiExportSpec, WorkspaceTypeSpec};
+use crate::api::WorkspaceTypeSpec;
 use crate::authorizer::WorkspaceAuthorizer;
 use crate::clusters::Clusters;
+use crate::consumers::Consumers;
 use crate::directory::Paths;
+use crate::exports::Exports;
 use crate::named::{NamedIndex, NamedObject};
 use crate::names::group;
 use crate::resolver::ShardResolver;
+
+/// Returns the table of a system CRD.
+pub fn system_table(informer: &Informer, group: &str, resource: &str) -> Arc<Table> {
+    informer.table(&TableId { gr: Gr::new(group, resource), segment: Segment::CustomResources })
+}
 
 /// The indexes of a shard.
 #[derive(Clone)]
@@ -28,12 +34,9 @@ pub struct Indexes {
     /// The `Resolver`.
     pub resolver: Arc<ShardResolver>,
     pub types: Arc<NamedIndex<WorkspaceTypeSpec>>,
-    pub exports: Arc<NamedIndex<ApiExportSpec>>,
+    pub exports: Arc<Exports>,
+    pub consumers: Arc<Consumers>,
     pub rbac: Arc<Rbac>,
-}
-
-fn spec<T: for<'a> serde::Deserialize<'a> + Default>(object: &Object) -> T {
-    api::parse_field(object, "spec")
 }
 
 impl Indexes {
@@ -46,7 +49,8 @@ impl Indexes {
             objects: Arc::new(ObjectCounts::new(sizes)),
             resolver: Arc::new(ShardResolver::new(builtins)),
             types: Arc::new(NamedIndex::new(WorkspaceTypeSpec::read)),
-            exports: Arc::new(NamedIndex::new(spec)),
+            exports: Arc::default(),
+            consumers: Arc::default(),
             rbac: Arc::default(),
         }
     }
@@ -70,10 +74,21 @@ impl Indexes {
             (group::APIEXTENSIONS, "customresourcedefinitions") => {
                 self.resolver.apply_crd(key, entry)
             }
-            (group::APIS, "apibindings") if system => self.resolver.apply_binding(key, entry),
+            (group::APIS, "apibindings") if system => {
+                self.consumers.apply(change);
+                self.resolver.apply_binding(key, entry);
+            }
+            (group::APIS, "apiresourceschemas") if system && entry.is_none() => {
+                let tables = self.exports.tables_of_schema(key);
+                self.consumers.watches.close_matching(|watch| tables.contains(&watch.table));
+            }
             (group::APIS, "apiexports") if system => {
                 self.paths.apply_export(key, entry);
-                self.exports.apply(&table.segment, key, entry);
+                if let Some(old) = self.exports.apply(key, entry) {
+                    self.consumers.watches.close_matching(|watch| {
+                        watch.export == old.label || old.defines(&watch.table)
+                    });
+                }
             }
             (group::CORE, "logicalclusters") if system => self.clusters.apply(key, entry),
             (group::TENANCY, "workspaces") => {

@@ -1,5 +1,4 @@
-//! An index of objects that are referenced by workspace path and name: WorkspaceTypes and
-//! APIExports.
+//! An index of objects that are referenced by workspace path and name, such as WorkspaceTypes.
 //!
 //! Invariant: objects are looked up by the cluster in which they are stored. Callers resolve a path
 //! through the workspace tree (`directory::Paths`) first.

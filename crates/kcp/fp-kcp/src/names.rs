@@ -50,6 +50,8 @@ pub const OWNER: &str = "experimental.tenancy.kcp.io/owner";
 pub const UNSCHEDULABLE: &str = "experimental.core.kcp.io/unschedulable";
 pub const REQUIRED_GROUPS: &str = "authorization.kcp.io/required-groups";
 pub const SKIP_ENDPOINT_SLICE: &str = "apiexports.apis.kcp.io/skip-endpointslice";
+/// On an APIExport: the prefix of the annotations that are copied to its bindings.
+pub const EXTRA_PREFIX: &str = "extra.apis.kcp.io/";
 pub const SCHEMA_CLUSTER: &str = "apis.kcp.io/schema-cluster";
 pub const SCHEMA_NAME: &str = "apis.kcp.io/schema-name";
 /// On a LogicalCluster: which binding or CRD holds which resource, as JSON.
@@ -116,5 +118,7 @@ pub mod condition {
     pub const BINDING_RESOURCE_DELETE_SUCCESS: &str = "BindingResourceDeleteSuccess";
     pub const PERMISSION_CLAIMS_VALID: &str = "PermissionClaimsValid";
     pub const PERMISSION_CLAIMS_APPLIED: &str = "PermissionClaimsApplied";
+    pub const PARTITION_SET_VALID: &str = "PartitionSetValid";
+    pub const PARTITIONS_READY: &str = "PartitionsReady";
     pub const PARTITION_VALID: &str = "PartitionValid";
 }

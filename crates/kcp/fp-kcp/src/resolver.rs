@@ -12,8 +12,8 @@
 //!   workspace only costs one entry in the `clusters` map.
 //! - No slow work is done while holding the lock, because every request needs it.
 
-mod claims;
 mod cluster;
+mod crd_names;
 mod definitions;
 mod local;
 mod view;
@@ -31,8 +31,8 @@ use fp_verbs::{Resolution, Resolver};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use self::claims::{NameClaim, NameClaims};
 use self::cluster::Cluster;
+use self::crd_names::{NameClaim, NameClaims};
 use self::definitions::{Definition, Definitions, Origin};
 use self::view::{BindingContent, ResourceView, ServedResources, Views, unavailable};
 use self::watches::{DefinitionState, WatchSignals};
@@ -146,6 +146,23 @@ impl ShardResolver {
             self.precompile(&definition, origin)
         };
         content.stored().filter_map(compile).collect()
+    }
+
+    /// Returns the definition of a schema's bound CRD, if it has one that is in service.
+    pub fn bound_definition(
+        &self,
+        uid: &Arc<str>,
+        schema_name: &Arc<str>,
+        identity: &Identity,
+    ) -> Option<Arc<ResourceInfo>> {
+        let definition = self.state.read().bound_crds.get(uid).cloned()?;
+        let origin = Origin::Bound { name: uid, schema_name, identity, terminating: false };
+        self.precompile(&definition, origin).filter(|info| !info.terminating)
+    }
+
+    /// Returns whether any binding uses a bound CRD.
+    pub fn is_bound_crd_used(&self, name: &str) -> bool {
+        self.state.read().views.uses(name)
     }
 
     /// Returns the cluster (if known) and name of the export that provides a resource in `cluster`.

@@ -92,6 +92,7 @@ const BINDINGS: (&str, &str) = (group::APIS, "apibindings");
 const SCHEMAS: (&str, &str) = (group::APIS, "apiresourceschemas");
 const ENDPOINT_SLICES: (&str, &str) = (group::APIS, "apiexportendpointslices");
 const PARTITIONS: (&str, &str) = (group::TOPOLOGY, "partitions");
+const PARTITION_SETS: (&str, &str) = (group::TOPOLOGY, "partitionsets");
 const CRDS: (&str, &str) = (group::APIEXTENSIONS, "customresourcedefinitions");
 const CLUSTER_ROLES: (&str, &str) = (group::RBAC, "clusterroles");
 const CLUSTER_ROLE_BINDINGS: (&str, &str) = (group::RBAC, "clusterrolebindings");
@@ -106,6 +107,7 @@ pub const PLUGIN: &str = "kcp.io/TrustedMetadata";
 pub const RULES: &[Rule] = &[
     rule(ALL_RESOURCES, TrustedKey::Annotation(names::CLUSTER), ValueSource::StorageKey),
     rule(ALL_RESOURCES, TrustedKey::Annotation(names::PATH), ValueSource::Admission),
+    rule(ALL_RESOURCES, TrustedKey::Labels(names::CLAIM_LABEL_PREFIX), ValueSource::Admission),
     // A LogicalCluster defines its workspace, yet that workspace's administrators can write the
     // object.
     rule(LOGICAL_CLUSTERS, TrustedKey::Annotation(names::PATH), SERVER),
@@ -173,6 +175,7 @@ pub const RULES: &[Rule] = &[
     rule(ENDPOINT_SLICES, TrustedKey::Field(&["spec"]), ANYONE),
     rule(ENDPOINT_SLICES, TrustedKey::Field(&["status"]), ANYONE),
     rule(PARTITIONS, TrustedKey::Field(&["spec"]), ANYONE),
+    rule(PARTITION_SETS, TrustedKey::Field(&["spec"]), ANYONE),
     // The server marks the CRDs in `system:bound-crds` with annotations of `apis.kcp.io`.
     rule(CRDS, TrustedKey::Annotation(names::BOUND_CRD), ValueSource::Admission),
     rule(CRDS, TrustedKey::Annotation(names::SCHEMA_CLUSTER), ValueSource::Admission),

@@ -15,7 +15,7 @@ const EXEMPT_PREFIXES: &[(&str, &str)] = &[
     ("authorization.k8s.io/", "annotation of an audit event"),
     ("authorization.kcp.io/warrant", "user extra attribute"),
     ("bootstrap.kcp.io/", "read from the server's own assets"),
-    ("claimed.internal.apis.kcp.io/", "never read"),
+    ("extra.apis.kcp.io/", "copied from an export to its bindings, never interpreted"),
     ("internal.tenancy.kcp.io/shard", "never read"),
     ("k8s.io/initial-events-end", "never read"),
     ("kcp.io/original-api-version", "never read"),

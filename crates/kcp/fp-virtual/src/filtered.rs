@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use fp_base::{ClusterName, Gr, Revision};
+use fp_base::{ClusterName, ClusterScope, Gr, Revision};
 use fp_informer::{Change, ChangeKind, Entry, ObjectKey};
 use fp_object::{Object, json};
 use fp_registry::{
@@ -12,25 +12,67 @@ use fp_registry::{
 };
 use fp_schema::ResourceInfo;
 
-pub type Filter = Arc<dyn Fn(&Entry) -> bool + Send + Sync>;
+/// Decides which objects a [`FilteredBackend`] exposes.
+pub trait Filter: Send + Sync + 'static {
+    fn is_visible(&self, entry: &Entry) -> bool;
+
+    /// Translates a change for a watch. An error ends the watch.
+    fn translate(&self, change: Change) -> Result<Option<Change>, Error> {
+        Ok(visible_change(change, &|entry| self.is_visible(entry)))
+    }
+
+    /// Returns the revision before which a watch cannot resume, because the filter was different.
+    fn valid_since(&self) -> Revision {
+        Revision::ZERO
+    }
+
+    /// Returns where the object that a request names is stored.
+    fn locate(&self, key: &ObjectKey) -> ObjectKey {
+        key.clone()
+    }
+}
+
+pub type Clusters = Box<dyn Fn() -> Vec<ClusterName> + Send + Sync>;
+
+/// Where a list looks for objects.
+pub enum Search {
+    /// In the request's scope.
+    Scope,
+    /// In those of these clusters that are in the request's scope.
+    Within(Clusters),
+    /// In these clusters, whatever the request's scope. Such a list has a single page, because a
+    /// continue token must stay within the scope.
+    Elsewhere(Clusters),
+}
 
 pub struct FilteredBackend {
     pub inner: Arc<dyn Backend>,
-    pub filter: Filter,
+    pub filter: Arc<dyn Filter>,
+    pub search: Search,
 }
 
 struct FilteredWatch {
     inner: Box<dyn Watch>,
-    filter: Filter,
+    filter: Arc<dyn Filter>,
 }
 
 impl FilteredBackend {
+    fn searched<'a>(&'a self, collection: Collection<'a>) -> Collection<'a> {
+        match &self.search {
+            Search::Scope => collection,
+            Search::Within(clusters) => Collection { clusters: Some(&**clusters), ..collection },
+            Search::Elsewhere(clusters) => {
+                Collection { scope: &ClusterScope::All, clusters: Some(&**clusters), ..collection }
+            }
+        }
+    }
+
     /// Removes hidden objects from an error. A conflict includes the current object, which would be
     /// used to retry the write.
     fn filter_error(&self, error: Error) -> Error {
         match error {
             Error::Conflict(current) => {
-                Error::Conflict(current.filter(|entry| (self.filter)(entry)))
+                Error::Conflict(current.filter(|entry| self.filter.is_visible(entry)))
             }
             Error::Unreadable { .. } => Error::NotFound,
             other => other,
@@ -48,15 +90,23 @@ impl Backend for FilteredBackend {
         key: &ObjectKey,
         freshness: Freshness,
     ) -> Result<Option<Arc<Entry>>, Error> {
-        let found = self.inner.get(info, key, freshness).await.map_err(|e| self.filter_error(e))?;
-        Ok(found.filter(|entry| (self.filter)(entry)))
+        let found = self
+            .inner
+            .get(info, &self.filter.locate(key), freshness)
+            .await
+            .map_err(|e| self.filter_error(e))?;
+        Ok(found.filter(|entry| self.filter.is_visible(entry)))
     }
 
     async fn list(&self, collection: Collection<'_>, query: ListQuery<'_>) -> Result<Page, Error> {
         let both = |entry: &Entry| {
-            (self.filter)(entry) && query.filter.is_none_or(|selects| selects(entry))
+            self.filter.is_visible(entry) && query.filter.is_none_or(|selects| selects(entry))
         };
-        let page = self.inner.list(collection, ListQuery { filter: Some(&both), ..query }).await?;
+        let limit = if matches!(self.search, Search::Elsewhere(_)) { 0 } else { query.limit };
+        let page = self
+            .inner
+            .list(self.searched(collection), ListQuery { filter: Some(&both), limit, ..query })
+            .await?;
         Ok(Page { remaining: None, unreadable: Vec::new(), ..page })
     }
 
@@ -123,7 +173,13 @@ impl Backend for FilteredBackend {
         collection: Collection<'_>,
         from: WatchFrom,
     ) -> Result<Box<dyn Watch>, Error> {
-        let inner = self.inner.watch(collection, from).await?;
+        let oldest = self.filter.valid_since();
+        if let WatchFrom::After(requested) = from
+            && requested < oldest
+        {
+            return Err(Error::Compacted { requested, oldest });
+        }
+        let inner = self.inner.watch(self.searched(collection), from).await?;
         Ok(Box::new(FilteredWatch { inner, filter: self.filter.clone() }))
     }
 }
@@ -131,13 +187,15 @@ impl Backend for FilteredBackend {
 #[async_trait]
 impl Watch for FilteredWatch {
     async fn next(&mut self) -> Result<Vec<WatchItem>, Error> {
-        let steps = self.inner.next().await?.into_iter().filter_map(|step| match step {
+        // A long run of hidden changes must not occupy the thread.
+        tokio::task::consume_budget().await;
+        let items = self.inner.next().await?.into_iter().filter_map(|item| match item {
             WatchItem::Change(change) => {
-                visible_change(change, &*self.filter).map(WatchItem::Change)
+                Some(self.filter.translate(change).transpose()?.map(WatchItem::Change))
             }
-            other => Some(other),
+            other => Some(Ok(other)),
         });
-        Ok(steps.collect())
+        items.collect()
     }
 
     fn is_behind(&self) -> bool {
@@ -155,7 +213,7 @@ impl Watch for FilteredWatch {
 
 /// Translates a change for a filtered watch. An object that starts matching the filter is reported
 /// as added. An object that stops matching is reported as deleted, with its last visible state.
-fn visible_change(change: Change, is_visible: &dyn Fn(&Entry) -> bool) -> Option<Change> {
+pub fn visible_change(change: Change, is_visible: &dyn Fn(&Entry) -> bool) -> Option<Change> {
     let Some(old) = change.old.as_ref().filter(|_| change.kind == ChangeKind::Modified) else {
         return is_visible(&change.entry).then_some(change);
     };
@@ -163,17 +221,14 @@ fn visible_change(change: Change, is_visible: &dyn Fn(&Entry) -> bool) -> Option
         (false, false) => None,
         (true, true) => Some(change),
         (false, true) => Some(Change { kind: ChangeKind::Added, old: None, ..change }),
-        (true, false) => {
-            let revision = change.revision();
-            let json = json::to_vec(&fp_verbs::view::with_revision(old.object(), revision));
-            let last = Entry::new(
-                old.key.clone(),
-                revision,
-                json.into(),
-                old.labels.clone(),
-                old.deleting,
-            );
-            Some(Change { kind: ChangeKind::Deleted, entry: Arc::new(last), old: None })
-        }
+        (true, false) => Some(deletion(old, old.object(), change.revision())),
     }
+}
+
+/// Reports the deletion of `last` at `revision`, with `object` as its content.
+pub fn deletion(last: &Entry, object: Object, revision: Revision) -> Change {
+    let json = json::to_vec(&fp_verbs::view::with_revision(object, revision));
+    let entry =
+        Entry::new(last.key.clone(), revision, json.into(), last.labels.clone(), last.deleting);
+    Change { kind: ChangeKind::Deleted, entry: Arc::new(entry), old: None }
 }

@@ -2,6 +2,8 @@
 //!
 //! This crate does not deal with HTTP or with mounting them.
 
+pub mod api_export;
 mod filtered;
 pub mod lifecycle;
+pub mod schemas;
 mod single;

@@ -16,19 +16,19 @@ mod status;
 use std::sync::Arc;
 
 use fp_admission::Chain;
-use fp_base::{ClusterScope, Gr, Segment};
-use fp_informer::{Informer, TableId};
+use fp_base::ClusterScope;
+use fp_informer::Informer;
 use fp_kcp::admission::TypeLookup;
+use fp_kcp::indexes::system_table;
 use fp_kcp::names::group;
-use fp_schema::ResourceInfo;
+use fp_verbs::Surface;
 use fp_verbs::request::Action;
 use fp_verbs::surface::{DeriveSurface, VirtualRequest};
-use fp_verbs::{Resolution, Surface};
 
 use self::gate::{Access, Gates};
 use self::hook::Hook;
 pub use self::hook::Lifecycle;
-use crate::filtered::FilteredBackend;
+use crate::filtered::{FilteredBackend, Search};
 use crate::single::SingleResource;
 
 const LOGICAL_CLUSTERS: &str = "logicalclusters";
@@ -41,11 +41,9 @@ pub fn workspace(
     informer: &Informer,
     types: TypeLookup,
 ) -> DeriveSurface {
-    let table =
-        TableId { gr: Gr::new(group::CORE, LOGICAL_CLUSTERS), segment: Segment::CustomResources };
     let gates = Arc::new(Gates {
         authorizer: shard.authorizer.clone(),
-        logical_clusters: informer.table(&table),
+        logical_clusters: system_table(informer, group::CORE, LOGICAL_CLUSTERS),
         types,
     });
     Box::new(move |request| {
@@ -76,29 +74,20 @@ fn access(request: &VirtualRequest<'_>, hook: &Hook, gates: &Gates) -> Access {
 /// Builds a surface that only serves the LogicalClusters that are waiting for `hook`.
 fn logical_clusters(shard: &Surface, hook: Arc<Hook>, scope: &ClusterScope) -> Surface {
     let verbs = if scope.one().is_some() { vec!["get"] } else { vec!["get", "list", "watch"] };
-    let info = match shard.resolver.resolve(
-        &ClusterScope::All,
-        group::CORE,
-        LOGICAL_CLUSTERS,
-        None,
-        false,
-    ) {
-        Resolution::Found(info) => {
-            // OpenAPI documents are cached by this hash, and they depend on the verbs.
-            let content_hash = info.content_hash.wrapping_add(verbs.len() as u64);
-            Some(Arc::new(ResourceInfo { verbs, content_hash, ..(*info).clone() }))
-        }
-        Resolution::Unknown | Resolution::Unavailable(_) => None,
-    };
+    let resolver = SingleResource::new(shard, group::CORE, LOGICAL_CLUSTERS, verbs);
     // The trusted metadata plugin would reject any change to conditions. Replace it with
     // `OwnStatus`, which is stricter about everything else.
     let mut plugins = shard.admission.0.clone();
     plugins.retain(|plugin| plugin.name() != fp_kcp::trusted::PLUGIN);
     plugins.insert(0, Arc::new(status::OwnStatus(hook.clone())));
-    let filter = Arc::new(move |entry: &_| hook.selects(entry));
+
     Surface {
-        resolver: Arc::new(SingleResource(info)),
-        backend: Arc::new(FilteredBackend { inner: shard.backend.clone(), filter }),
+        resolver: Arc::new(resolver),
+        backend: Arc::new(FilteredBackend {
+            inner: shard.backend.clone(),
+            filter: hook,
+            search: Search::Scope,
+        }),
         admission: Chain(plugins),
         ..shard.clone()
     }

@@ -4,11 +4,28 @@ use std::sync::Arc;
 
 use fp_base::ClusterScope;
 use fp_schema::ResourceInfo;
-use fp_verbs::{Resolution, Resolver};
+use fp_verbs::{Resolution, Resolver, Surface};
 use tokio::sync::watch;
 
 /// The served resource, or `None` until bootstrap has defined it.
-pub struct SingleResource(pub Option<Arc<ResourceInfo>>);
+pub struct SingleResource(Option<Arc<ResourceInfo>>);
+
+impl SingleResource {
+    /// Serves one of the shard's system resources with these verbs.
+    pub fn new(shard: &Surface, group: &str, resource: &str, verbs: Vec<&'static str>) -> Self {
+        let info = shard.resolver.resolve(&ClusterScope::All, group, resource, None, false).found();
+        Self(info.map(|info| with_verbs(&info, verbs)))
+    }
+}
+
+pub const READ_VERBS: [&str; 3] = ["get", "list", "watch"];
+
+/// Returns a copy of a definition that has other verbs.
+pub fn with_verbs(info: &ResourceInfo, verbs: Vec<&'static str>) -> Arc<ResourceInfo> {
+    // OpenAPI documents are cached by this hash, and they depend on the verbs.
+    let content_hash = info.content_hash.wrapping_add(verbs.len() as u64);
+    Arc::new(ResourceInfo { verbs, content_hash, ..info.clone() })
+}
 
 impl Resolver for SingleResource {
     fn resolve(
@@ -46,7 +63,7 @@ impl Resolver for SingleResource {
         None
     }
 
-    fn has_virtual_discovery(&self) -> bool {
+    fn is_virtual(&self) -> bool {
         true
     }
 }

@@ -331,7 +331,7 @@ pub fn resource(group: &str, resource: &str) -> Option<&'static Arc<ResourceInfo
 /// in `events.k8s.io` are stored as core events.
 pub fn stored_as(info: &ResourceInfo) -> Option<&'static Arc<ResourceInfo>> {
     let is_alias = &*info.gr.group == "events.k8s.io" && &*info.gr.resource == "events";
-    if is_alias { resource("", "events") } else { None }
+    if is_alias && info.is_builtin() { resource("", "events") } else { None }
 }
 
 /// Returns the group and version in which a resource is stored. Except for events and CRDs, the

@@ -11,7 +11,7 @@ use crate::strategy::DEFAULT_STRATEGY;
 
 pub const BASE: Strategy = Strategy { never_stored: true, ..DEFAULT_STRATEGY };
 
-pub const TOKEN: Strategy = Strategy { unimplemented_feature: Some("Token review"), ..BASE };
+pub const TOKEN: Strategy = BASE;
 
 pub const SUBJECT: Strategy = Strategy {
     validate: |object| {

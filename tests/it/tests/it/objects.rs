@@ -137,15 +137,8 @@ fn unimplemented_features_return_501() {
     assert_eq!(server.admin("GET", webhooks, &Value::Null).code, 200);
     let rejected = server.admin("POST", webhooks, &json!({"metadata": {"name": "x"}}));
     assert_eq!(rejected.code, 501, "{}", rejected.text());
-    let review = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": "x"}});
     assert_eq!(
-        server
-            .admin("POST", "/clusters/root/apis/authentication.k8s.io/v1/tokenreviews", &review)
-            .code,
-        501
-    );
-    assert_eq!(
-        server.shard_admin("GET", "/services/apiexport/root/x/clusters/*/api", &Value::Null).code,
+        server.shard_admin("GET", "/services/replication/root/x/clusters/*/api", &Value::Null).code,
         501
     );
 }

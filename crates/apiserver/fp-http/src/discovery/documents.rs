@@ -30,7 +30,7 @@ pub struct ClusterApis {
     scope: ClusterScope,
     /// Whether to imitate the separate discovery handler of kcp's virtual workspaces. That handler
     /// always lists `v1`, computes a different storage version hash, and has no aggregated form.
-    has_virtual_discovery: bool,
+    is_virtual: bool,
 }
 
 /// Returns the discovery paths for the index at `/`. As in Go kcp, only built-in groups are
@@ -65,7 +65,7 @@ impl ClusterApis {
         Self {
             infos: resolver.list(scope),
             scope: scope.clone(),
-            has_virtual_discovery: resolver.has_virtual_discovery(),
+            is_virtual: resolver.is_virtual(),
         }
     }
 
@@ -76,7 +76,7 @@ impl ClusterApis {
             DocumentId::Groups { core: true, .. } => {
                 let core = self.groups().into_iter().find(|g| g.name.is_empty());
                 let versions = core.map_or_else(
-                    || Vec::from_iter(self.has_virtual_discovery.then_some("v1")),
+                    || Vec::from_iter(self.is_virtual.then_some("v1")),
                     |g| g.versions,
                 );
                 Ok(json::to_vec(&ApiVersions {
@@ -147,7 +147,11 @@ impl ClusterApis {
                 categories: &info.categories,
                 storage_version_hash: storage_version_hash(info, self),
             });
-            for sub in subresources(info, version_info) {
+            let is_listed =
+                |sub: &SubResource<'_>| !self.is_virtual || matches!(sub.name, "status" | "scale");
+            let has_verbs =
+                !self.is_virtual || !info.verbs.contains(&"list") || info.verbs.contains(&"update");
+            for sub in subresources(info, version_info).into_iter().filter(is_listed) {
                 resources.push(ApiResource {
                     name: format!("{}/{}", info.gr.resource, sub.name),
                     singular_name: "",
@@ -155,8 +159,7 @@ impl ClusterApis {
                     group: sub.gv.map(|(group, _)| group),
                     version: sub.gv.map(|(_, version)| version),
                     kind: sub.kind,
-                    verbs: (!self.has_virtual_discovery || self.scope.one().is_some())
-                        .then_some(sub.verbs),
+                    verbs: has_verbs.then_some(sub.verbs),
                     short_names: &[],
                     categories: &[],
                     storage_version_hash: None,
@@ -282,7 +285,7 @@ fn storage_version_hash(info: &ResourceInfo, apis: &ClusterApis) -> Option<Strin
     let (group, kind) = (&info.gr.group, &info.kind);
     let version = &info.storage_version().name;
     let cluster = match (&info.origin, &apis.scope) {
-        _ if apis.has_virtual_discovery => {
+        _ if apis.is_virtual => {
             return Some(hash(&format!("/{group}/{version}/{kind}")));
         }
         (Origin::Builtin, _) => return fp_builtin::storage_version_hash(info),
@@ -407,11 +410,8 @@ mod tests {
     #[test]
     fn builtin_resources_match_kcp() {
         let scope = ClusterScope::One(ClusterName::root());
-        let apis = ClusterApis {
-            infos: fp_builtin::resources().to_vec(),
-            scope,
-            has_virtual_discovery: false,
-        };
+        let apis =
+            ClusterApis { infos: fp_builtin::resources().to_vec(), scope, is_virtual: false };
         let mut out = String::new();
         for group in apis.groups() {
             assert!(group.builtin);

@@ -200,6 +200,10 @@ pub async fn start_env_with(infos: Vec<Arc<ResourceInfo>>) -> TestEnv {
         conversion_cache: Arc::default(),
         write_locks: Arc::default(),
         gate: None,
+        token_reviewer: Arc::new(fp_verbs::surface::TokenReviewer {
+            authenticator: Arc::new(fp_auth::authenticate::CertAuthenticator),
+            audience: String::new(),
+        }),
         auditor: None,
         usage: Arc::default(),
         pool: Arc::default(),

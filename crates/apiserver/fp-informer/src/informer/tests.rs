@@ -74,7 +74,7 @@ impl ScriptRunner {
                 let cursor = if command == "watch" {
                     table.watch(&scope, namespace.as_deref(), Revision(words[4].parse().unwrap()))
                 } else {
-                    let (entries, cursor) = table.snapshot(&scope, namespace.as_deref());
+                    let (entries, cursor) = table.snapshot(&scope, None, namespace.as_deref());
                     self.print(&format!("{line}: {}at {}", show(&entries), cursor.delivered()));
                     Ok(cursor)
                 };
@@ -137,6 +137,7 @@ impl ScriptRunner {
             move |entry: &Entry| only.as_deref().is_none_or(|only| *entry.key.name == *only);
         let query = Query {
             scope: &scope,
+            clusters: None,
             namespace: namespace.as_deref(),
             start_after: start_after.as_ref(),
             limit: option("limit").map_or(0, |n| n.parse().expect("a limit is a number")),

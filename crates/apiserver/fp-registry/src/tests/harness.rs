@@ -109,8 +109,13 @@ impl Harness {
         start_after: Option<&ObjectKey>,
         limit: usize,
     ) -> Result<Page, Error> {
-        let collection =
-            Collection { info: &self.configmaps, scope, namespace: None, mixed: false };
+        let collection = Collection {
+            info: &self.configmaps,
+            scope,
+            clusters: None,
+            namespace: None,
+            mixed: false,
+        };
         self.backend
             .list(collection, ListQuery { freshness, start_after, limit, filter: None })
             .await
@@ -118,7 +123,13 @@ impl Harness {
 
     /// Returns the collection of shirts across all definitions.
     pub fn mixed<'a>(&'a self, namespace: Option<&'a str>) -> Collection<'a> {
-        Collection { info: &self.shirts, scope: &ClusterScope::All, namespace, mixed: true }
+        Collection {
+            info: &self.shirts,
+            scope: &ClusterScope::All,
+            clusters: None,
+            namespace,
+            mixed: true,
+        }
     }
 
     pub async fn list_mixed(
@@ -136,8 +147,13 @@ impl Harness {
         scope: &ClusterScope,
         from: WatchFrom,
     ) -> Result<Box<dyn Watch>, Error> {
-        let collection =
-            Collection { info: &self.configmaps, scope, namespace: None, mixed: false };
+        let collection = Collection {
+            info: &self.configmaps,
+            scope,
+            clusters: None,
+            namespace: None,
+            mixed: false,
+        };
         self.backend.watch(collection, from).await
     }
 

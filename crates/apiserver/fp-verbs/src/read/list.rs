@@ -11,6 +11,7 @@ use fp_schema::ResourceInfo;
 use super::continue_token::ContinueToken;
 use super::projection::Projection;
 use super::select::Selection;
+use crate::report::metrics;
 use crate::request::Query;
 use crate::request::options::ListOptions;
 use crate::resolved_request::ResolvedRequest;
@@ -230,10 +231,11 @@ pub(crate) async fn read_page(
         None => options.freshness(),
         Some(token) => token.revision.map_or(Freshness::Newest, Freshness::Exact),
     };
-    let _guard = match resolved
-        .reservation
-        .filter(|_| resolved.surface.backend.reads_history(&collection, freshness))
-    {
+    let reads_history = resolved.surface.backend.reads_history(&collection, freshness);
+    if !reads_history {
+        metrics::count_cached_list(resolved.info);
+    }
+    let _guard = match resolved.reservation.filter(|_| reads_history) {
         Some(reservation) => Some(reservation.acquire_history_permit().await?),
         None => None,
     };

@@ -2,6 +2,7 @@
 //!
 //! Invariant: every label takes its values from a bounded set, whatever tenants define or send.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -17,6 +18,8 @@ use crate::request::{Media, Request, query_param};
 /// The number of custom resource versions that get their own series. The limit applies separately
 /// to kcp's resources and to tenants' resources. The rest are counted as [`OTHER`].
 const TRACKED_MAX: usize = 24;
+/// The number of custom resources that get their own series in [`CACHED_LISTS`].
+const LISTED_MAX: usize = 100;
 const OTHER: &str = "other";
 const SUBRESOURCES: [&str; 6] = ["", "status", "scale", "finalize", "token", "approval"];
 const PATHS: [&str; 10] = [
@@ -52,10 +55,24 @@ static DURATION: LazyLock<HistogramVec> = LazyLock::new(|| {
     let (name, help) = ("apiserver_request_duration_seconds", "How long requests took.");
     register_histogram_vec!(name, help, &LABELS[..8], BUCKETS_SECS.into()).expect("a valid metric")
 });
+static CACHED_LISTS: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    let (name, help) = ("apiserver_cache_list_total", "Lists served from memory.");
+    register_int_counter_vec!(name, help, &["group", "resource"]).expect("a valid metric")
+});
 
 type TrackedResources = Mutex<Vec<(Gr, Arc<str>)>>;
 static TRACKED_KCP_RESOURCES: TrackedResources = Mutex::new(Vec::new());
 static TRACKED_TENANT_RESOURCES: TrackedResources = Mutex::new(Vec::new());
+
+pub fn count_cached_list(info: &ResourceInfo) {
+    static LISTED: Mutex<BTreeSet<Gr>> = Mutex::new(BTreeSet::new());
+    let has_series = info.is_builtin() || {
+        let mut listed = LISTED.lock();
+        listed.contains(&info.gr) || (listed.len() < LISTED_MAX && listed.insert(info.gr.clone()))
+    };
+    let labels = if has_series { [&*info.gr.group, &*info.gr.resource] } else { [OTHER; 2] };
+    CACHED_LISTS.with_label_values(&labels).inc();
+}
 
 pub fn record(
     attributes: &Attributes<'_>,

@@ -4,6 +4,7 @@
 //! is down. Such an object stays in its stored version.
 
 use fp_admission::Operation;
+use fp_base::Revision;
 use fp_informer::Entry;
 use fp_object::Object;
 use fp_object::meta::Meta;
@@ -40,12 +41,13 @@ pub async fn to_storage(write: &WriteContext<'_>, object: Object) -> Result<Obje
 pub async fn change(
     write: &mut WriteContext<'_>,
     uid: &str,
+    rewrite_before: Revision,
     change: impl Fn(&mut Object),
 ) -> Result<(), Status> {
     let mut retry = RetryLoop::begin(write.resolved).await?;
     loop {
         let Some(entry) = retry.entry.clone() else { return Ok(()) };
-        let outcome = attempt(write, uid, &change, &entry).await;
+        let outcome = attempt(write, uid, rewrite_before, &change, &entry).await;
         if let Some(result) = retry.handle_outcome(outcome).await {
             return result;
         }
@@ -55,6 +57,7 @@ pub async fn change(
 async fn attempt(
     write: &WriteContext<'_>,
     uid: &str,
+    rewrite_before: Revision,
     change: impl Fn(&mut Object),
     entry: &Entry,
 ) -> Result<Attempt<()>, Status> {
@@ -62,7 +65,7 @@ async fn attempt(
     let old = read(resolved, entry).await?;
     let mut new = old.clone();
     change(&mut new);
-    if old.uid() != uid || new == old {
+    if old.uid() != uid || (new == old && entry.revision >= rewrite_before) {
         return Ok(Attempt::NotWritten(()));
     }
     let attributes = write.attributes(Operation::Update, resolved.name, Some(&old));

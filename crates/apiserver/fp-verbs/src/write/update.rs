@@ -172,7 +172,7 @@ async fn create_on_update(
         return Err(Status::conflict(resolved.subject(), reason));
     }
     let attributes = AuthzAttributes {
-        user: resolved.user,
+        user: resolved.authorized_user,
         cluster: Some(resolved.scope),
         verb: "create",
         group: &resolved.info.gr.group,
@@ -184,7 +184,7 @@ async fn create_on_update(
         path: None,
         deep: false,
     };
-    let verdict = resolved.surface.authorizer.authorize(&attributes).await;
+    let verdict = resolved.surface.authorize(&attributes).await;
     if !verdict.allowed() {
         return Err(authorize::forbidden(&attributes, &verdict));
     }
@@ -197,7 +197,11 @@ async fn create_on_update(
                 .backend
                 .get(resolved.info, &resolved.key(), Freshness::Newest)
                 .await;
-            Ok(Attempt::Conflict(found.map_err(|e| from_registry(&e, resolved.subject()))?))
+            match found.map_err(|e| from_registry(&e, resolved.subject()))? {
+                // A virtual workspace hides the object, so a retry would fail in the same way.
+                None if resolved.surface.resolver.is_virtual() => Err(status),
+                found => Ok(Attempt::Conflict(found)),
+            }
         }
         Err(status) => Err(status),
     }

@@ -239,6 +239,10 @@ impl Server {
             conversion_cache: Arc::default(),
             write_locks: Arc::default(),
             gate: None,
+            token_reviewer: Arc::new(fp_verbs::surface::TokenReviewer {
+                authenticator: Arc::new(fp_auth::authenticate::CertAuthenticator),
+                audience: String::new(),
+            }),
             auditor: None,
             usage: Arc::default(),
             pool: Arc::default(),

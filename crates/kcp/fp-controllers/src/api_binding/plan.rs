@@ -6,19 +6,23 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use fp_base::ClusterName;
+use fp_base::{ClusterName, Gr};
 use fp_kcp::api::{self, ApiExportSpec, ResourceLock};
 use fp_kcp::conditions::{self, Condition};
-use fp_kcp::names::{condition, system};
+use fp_kcp::names::{self, condition, system};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
-use super::conflict;
 use super::locks::Locks;
+use super::{claims, conflict};
 use crate::action::{self, Action, Plan};
 use crate::context::{cluster_scoped, gvr};
+
+/// The interval at which to check whether the objects under an old identity have been deleted.
+const STRANDED_RECHECK: Duration = Duration::from_secs(10);
 
 /// The current state of an exported resource.
 pub struct ExportedResource {
@@ -40,6 +44,8 @@ pub struct Binding<'a> {
     pub exported: &'a [ExportedResource],
     /// The definitions that the cluster already serves.
     pub others: &'a conflict::ExistingDefinitions,
+    /// A bound resource that has objects under an identity that the export no longer has.
+    pub stranded: Option<Gr>,
 }
 
 /// The inputs of a reconcile: all bindings of one cluster, and its LogicalCluster.
@@ -49,6 +55,8 @@ pub struct ApiBindingSnapshot<'a> {
     pub bindings: &'a [Binding<'a>],
     /// The names of the cluster's own CRDs.
     pub crds: &'a HashSet<&'a str>,
+    /// The validation errors of bound CRDs that could not be created, by schema UID.
+    pub rejected_crds: &'a BTreeMap<String, String>,
     pub now: &'a str,
 }
 
@@ -78,7 +86,12 @@ pub fn plan(snapshot: &ApiBindingSnapshot<'_>) -> Plan {
         let target = cluster_scoped(snapshot.cluster, gvr::logical_clusters());
         shared.first_stage.extend(action::update(target, old, new));
     }
-    Plan::none().then(shared.first_stage).then(updates)
+    let plan = Plan::none().then(shared.first_stage).then(updates);
+    if snapshot.bindings.iter().any(|b| b.stranded.is_some()) {
+        plan.after(STRANDED_RECHECK)
+    } else {
+        plan
+    }
 }
 
 /// State accumulated across all bindings of a cluster.
@@ -106,7 +119,7 @@ impl BindingPlanner<'_, '_> {
                 "Waiting for API(s) to be established".into(),
             );
         }
-        self.set_claim_conditions();
+
         self.bind();
         conditions::set_summary(
             &mut self.new,
@@ -146,21 +159,26 @@ impl BindingPlanner<'_, '_> {
         self.set_initial_binding_incomplete(reason, severity, message);
     }
 
-    /// Sets the permission claim conditions. Labelling claimed objects is not implemented yet, so
-    /// accepted claims are reported as not applied.
-    fn set_claim_conditions(&mut self) {
-        let spec: api::ApiBindingSpec = api::parse_field(self.binding.object, "spec");
-        self.set(Condition::new_true(condition::PERMISSION_CLAIMS_VALID));
-        if spec.permission_claims.iter().any(|c| c.state == "Accepted") {
-            let message = "permission claims are not supported by this version of Ferroplane";
-            self.set(Condition::new_false(
-                condition::PERMISSION_CLAIMS_APPLIED,
-                "InternalError",
-                "Warning",
-                message,
-            ));
-        } else {
+    /// Copies the export's claims and extra annotations to the binding, and checks its own claims.
+    fn copy_from_export(&mut self, export: &Object, own_claims: &[api::PermissionClaim]) {
+        let export_spec: ApiExportSpec = api::parse_field(export, "spec");
+        let requested = export.at(&["spec", "permissionClaims"]).cloned();
+        match requested.filter(|_| !export_spec.permission_claims.is_empty()) {
+            Some(list) => {
+                self.new.map_mut(&["status"]).insert("exportPermissionClaims".into(), list)
+            }
+            None => self.new.remove_at(&["status", "exportPermissionClaims"]),
+        };
+        self.set(claims::validity(own_claims, &export_spec.permission_claims));
+        // With accepted claims, the claim labels controller sets this condition.
+        if !own_claims.iter().any(api::PermissionClaim::is_accepted) {
             self.set(Condition::new_true(condition::PERMISSION_CLAIMS_APPLIED));
+        }
+        for (key, _) in extra_annotations(self.binding.object) {
+            self.new.remove_at(&["metadata", "annotations", key]);
+        }
+        for (key, value) in extra_annotations(export) {
+            self.new.set_annotation(key, value);
         }
     }
 
@@ -188,19 +206,20 @@ impl BindingPlanner<'_, '_> {
             }
             return self.set_export_invalid("APIExportNotFound", "Error", message);
         };
-        let export_spec: ApiExportSpec = api::parse_field(export, "spec");
-        let claims = export.at(&["spec", "permissionClaims"]).cloned();
-        match claims.filter(|_| !export_spec.permission_claims.is_empty()) {
-            Some(claims) => {
-                drop(self.new.map_mut(&["status"]).insert("exportPermissionClaims".into(), claims))
-            }
-            None => drop(self.new.remove_at(&["status", "exportPermissionClaims"])),
-        }
+        self.copy_from_export(export, &spec.permission_claims);
         let identity = export.text(&["status", "identityHash"]).unwrap_or("");
         if identity.is_empty() {
             let message =
                 format!("APIExport {path}|{} is missing status.identityHash", reference.name);
             return self.set_export_invalid("MissingIdentityHash", "Warning", message);
+        }
+        // kcp switches to the new identity, which makes the consumer's objects disappear.
+        if let Some(resource) = &self.binding.stranded {
+            let message = format!(
+                "APIExport {path}|{} has a new identity, but {resource} still has objects under the old one. Ask its owner to restore the identity secret, or delete the objects",
+                reference.name
+            );
+            return self.set_export_invalid("IdentityChanged", "Error", message);
         }
         let status = self.new.map_mut(&["status"]);
         status.insert("apiExportClusterName".into(), export_cluster.as_str().into());
@@ -266,12 +285,21 @@ impl BindingPlanner<'_, '_> {
                 );
                 return;
             }
+            if let Some(error) = self.snapshot.rejected_crds.get(schema.uid()) {
+                let message =
+                    format!("APIResourceSchema {} is invalid: {error}", exported.schema_name);
+                return self.set_not_up_to_date("APIResourceSchemaInvalid", "Error", message);
+            }
             match &exported.crd {
                 None => {
-                    let Ok(crd) = fp_kcp::bound::crd(schema) else {
-                        let message =
-                            "Invalid APIExport. Please contact the APIExport owner to resolve";
-                        return self.set_export_invalid("InternalError", "Error", message.into());
+                    let crd = match fp_kcp::bound::crd(schema) {
+                        Ok(crd) => crd,
+                        Err(error) => {
+                            let message = format!(
+                                "Invalid APIExport. Please contact the APIExport owner to resolve: {error}"
+                            );
+                            return self.set_export_invalid("InternalError", "Error", message);
+                        }
                     };
                     let target =
                         cluster_scoped(&ClusterName::system(system::BOUND_CRDS), gvr::crds());
@@ -345,6 +373,13 @@ impl BindingPlanner<'_, '_> {
             None => list.push(entry),
         }
     }
+}
+
+fn extra_annotations(object: &Object) -> impl Iterator<Item = (&str, &str)> {
+    let all =
+        object.at(&["metadata", "annotations"]).and_then(Value::as_object).into_iter().flatten();
+    all.filter(|(key, _)| key.starts_with(names::EXTRA_PREFIX))
+        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
 }
 
 fn strings(list: Option<&Value>) -> Vec<String> {

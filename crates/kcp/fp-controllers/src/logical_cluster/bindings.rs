@@ -74,9 +74,12 @@ fn initialize(
             Condition::new_false(condition::API_BINDINGS_INITIALIZED, reason, severity, message);
         conditions::set(new, s.now, condition);
     };
-    if desired.iter().any(|w| w.object.is_none()) {
-        let message = "encountered errors: unable to complete initialization: unable to find at least 1 APIExport";
-        set(new, "APIBindingErrors", "Error", message.into());
+    if let Some(DesiredBinding { export, .. }) = desired.iter().find(|w| w.object.is_none()) {
+        let message = format!(
+            "encountered errors: unable to complete initialization: unable to find at least 1 APIExport: {}:{} does not exist",
+            export.path, export.export
+        );
+        set(new, "APIBindingErrors", "Error", message);
         return;
     }
     let incomplete = incomplete(&desired.iter().collect::<Vec<_>>(), defaults);
@@ -98,13 +101,16 @@ fn incomplete(desired: &[&DesiredBinding], defaults: &DefaultBindings<'_>) -> Ve
         .filter_map(|w| match defaults.binding_of(&w.export) {
             None => Some(format!("for APIExport {}|{}", w.export.path, w.export.export)),
             Some(b) if !conditions::is_true(b, condition::INITIAL_BINDING_COMPLETED) => {
-                Some(b.name().to_owned())
+                Some(with_error(b, b.name().to_owned()))
             }
             Some(b)
                 if has_accepted_claims(b)
                     && !conditions::is_true(b, condition::PERMISSION_CLAIMS_APPLIED) =>
             {
-                Some(format!("{} waiting for permission claims to be applied", b.name()))
+                Some(with_error(
+                    b,
+                    format!("{} waiting for permission claims to be applied", b.name()),
+                ))
             }
             Some(_) => None,
         })
@@ -113,9 +119,19 @@ fn incomplete(desired: &[&DesiredBinding], defaults: &DefaultBindings<'_>) -> Ve
     out
 }
 
+/// Appends the message of a binding's first failed condition to `text`.
+fn with_error(binding: &Object, text: String) -> String {
+    let failed =
+        conditions::list(binding).into_iter().find(|c| matches!(&*c.severity, "Error" | "Warning"));
+    match failed {
+        Some(failed) => format!("{text} ({})", failed.message),
+        None => text,
+    }
+}
+
 fn has_accepted_claims(binding: &Object) -> bool {
     let spec: api::ApiBindingSpec = api::parse_field(binding, "spec");
-    spec.permission_claims.iter().any(|c| c.state == "Accepted")
+    spec.permission_claims.iter().any(PermissionClaim::is_accepted)
 }
 
 /// Returns the write that brings a binding to its desired state, if one is needed.

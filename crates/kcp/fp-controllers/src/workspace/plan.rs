@@ -292,11 +292,14 @@ fn initialize(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     }
     let remaining = copy_status_list(Some(child), "initializers", new);
     if !remaining.is_empty() {
-        conditions::set(
-            new,
-            s.now,
-            waiting(format!("Initializers still exist: [{}]", remaining.join(" "))),
-        );
+        let mut message = format!("Initializers still exist: [{}]", remaining.join(" "));
+        if let Some(bindings) = conditions::get(child, condition::API_BINDINGS_INITIALIZED)
+            && remaining.iter().any(|name| name == names::API_BINDINGS_INITIALIZER)
+            && bindings.status == "False"
+        {
+            message += &format!("; {}", bindings.message);
+        }
+        conditions::set(new, s.now, waiting(message));
         return plan;
     }
     new.map_mut(&["status"]).insert("phase".into(), Phase::Ready.as_str().into());
@@ -314,6 +317,20 @@ fn terminate(s: &WorkspaceSnapshot<'_>, new: &mut Object, plan: Plan) -> Plan {
     new.map_mut(&["status"]).insert("phase".into(), phase.as_str().into());
     if let Some(condition) = conditions::get(child, condition::WORKSPACE_CONTENT_DELETED) {
         conditions::set(new, s.now, condition);
+    } else if remaining.is_empty() {
+        conditions::remove(new, condition::WORKSPACE_CONTENT_DELETED);
+    } else {
+        let message = format!("Terminators still exist: [{}]", remaining.join(" "));
+        conditions::set(
+            new,
+            s.now,
+            Condition::new_false(
+                condition::WORKSPACE_CONTENT_DELETED,
+                "TerminatorExists",
+                "Info",
+                message,
+            ),
+        );
     }
     plan
 }

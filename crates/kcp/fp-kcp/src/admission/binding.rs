@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
-use fp_base::{ClusterName, Segment};
+use fp_base::ClusterName;
 use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
@@ -23,7 +23,7 @@ impl ApiBinding {
     fn export_cluster(&self, binding: &ClusterName, export: &BindingExport) -> Option<ClusterName> {
         let cluster = self.0.export_cluster(binding, &export.path)?;
         if !["", "root"].contains(&export.path.as_str()) {
-            self.0.exports.get(&Segment::CustomResources, &cluster, &export.name)?;
+            self.0.exports.get(&cluster, &export.name)?;
         }
         Some(cluster)
     }
@@ -67,11 +67,6 @@ impl Plugin for ApiBinding {
         let cluster = self.export_cluster(attributes.cluster, &export);
         let cluster = cluster.ok_or_else(|| no_permission(attributes, object, &export))?;
         object.set_label(names::EXPORT_LABEL, &hash::export_label(&cluster, &export.name));
-        // The export's owner can always see the binding, regardless of permission claims.
-        object.set_label(
-            &hash::claim_label_key(&cluster, &export.name),
-            &hash::reflexive_claim_value(),
-        );
         Ok(())
     }
 

@@ -9,10 +9,10 @@ use fp_base::{ClusterName, ClusterScope};
 use fp_verbs::limits::pool::Pool;
 
 use super::counts::ObjectCounts;
-use crate::api::ApiExportSpec;
 use crate::clusters::Clusters;
+use crate::consumers::Consumers;
 use crate::directory::Paths;
-use crate::named::NamedIndex;
+use crate::exports::Exports;
 use crate::names::group;
 use crate::resolver::ShardResolver;
 use crate::workspacetype::WorkspaceType;
@@ -27,8 +27,8 @@ pub struct PluginContext {
     pub objects: Arc<ObjectCounts>,
     pub paths: Arc<Paths>,
     pub types: TypeLookup,
-    /// APIExports, in the segment `customresources`.
-    pub exports: Arc<NamedIndex<ApiExportSpec>>,
+    pub exports: Arc<Exports>,
+    pub consumers: Arc<Consumers>,
     pub rbac: Arc<Rbac>,
     pub resolver: Arc<ShardResolver>,
     pub namespace: ReadNamespace,

@@ -3,7 +3,7 @@
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
-use fp_base::{ClusterName, Segment};
+use fp_base::ClusterName;
 use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
@@ -63,8 +63,7 @@ impl Plugin for ApiExportEndpointSlice {
         let is_allowed = match self.0.export_cluster(attributes.cluster, path) {
             Some(cluster) => {
                 // As in kcp, an export that is referenced by a path other than `root` must exist.
-                let exists =
-                    || self.0.exports.get(&Segment::CustomResources, &cluster, name).is_some();
+                let exists = || self.0.exports.get(&cluster, name).is_some();
                 (matches!(path, "" | "root") || exists())
                     && self.0.may_bind(attributes.user, &cluster, name).await
             }

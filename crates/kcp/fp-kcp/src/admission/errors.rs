@@ -7,7 +7,7 @@ use fp_object::status::{Status, StatusSubject};
 
 /// Builds the error `<resource> "<name>" is forbidden: <message>`, using the name that the object
 /// will have.
-pub(super) fn forbidden(
+pub fn forbidden(
     attributes: &Attributes<'_>,
     object: Option<&Object>,
     message: impl std::fmt::Display,

@@ -13,45 +13,13 @@ use fp_object::{Object, Value};
 use super::binding;
 use super::errors::forbidden;
 use crate::api::{self, ApiExportSpec};
-use crate::conversion;
 use crate::names::group;
+use crate::{claims, conversion};
 
 pub struct ApiExport;
 
 /// The maximum number of resources in an export. Reconciling a binding processes all of them.
 const RESOURCES_MAX: usize = 2_000;
-
-/// The groups and resources, besides `apis.kcp.io`, that can be claimed without an identity (kcp
-/// `pkg/virtual/apiexport/schemas/builtin`).
-const CLAIMABLE: [(&str, &[&str]); 10] = [
-    ("", &["namespaces", "configmaps", "events", "resourcequotas", "secrets", "serviceaccounts"]),
-    (
-        "rbac.authorization.k8s.io",
-        &["roles", "rolebindings", "clusterroles", "clusterrolebindings"],
-    ),
-    ("certificates.k8s.io", &["certificatesigningrequests"]),
-    ("coordination.k8s.io", &["leases"]),
-    (
-        "admissionregistration.k8s.io",
-        &[
-            "mutatingwebhookconfigurations",
-            "validatingwebhookconfigurations",
-            "mutatingadmissionpolicies",
-            "mutatingadmissionpolicybindings",
-            "validatingadmissionpolicies",
-            "validatingadmissionpolicybindings",
-        ],
-    ),
-    ("events.k8s.io", &["events"]),
-    ("apiextensions.k8s.io", &["customresourcedefinitions"]),
-    ("core.kcp.io", &["logicalclusters"]),
-    ("authorization.k8s.io", &["localsubjectaccessreviews", "subjectaccessreviews"]),
-    ("authentication.k8s.io", &["tokenreviews"]),
-];
-
-fn is_claimable(api_group: &str, resource: &str) -> bool {
-    CLAIMABLE.iter().any(|(group, resources)| *group == api_group && resources.contains(&resource))
-}
 
 #[async_trait]
 impl Plugin for ApiExport {
@@ -100,8 +68,7 @@ fn n_resources(export: &Object) -> usize {
 fn validate_export(export: &Object) -> Option<FieldError> {
     let spec: ApiExportSpec = api::parse_field(export, "spec");
     for (i, claim) in spec.permission_claims.iter().enumerate() {
-        let is_builtin = claim.group == group::APIS || is_claimable(&claim.group, &claim.resource);
-        if claim.identity_hash.is_empty() && !is_builtin {
+        if claim.identity_hash.is_empty() && claims::claimed_table(claim).is_none() {
             let path = format!("spec.permissionClaims[{i}].identityHash");
             let message = "identityHash is required for API types that are not built-in";
             return Some(FieldError::invalid(path, "", message));

@@ -3,11 +3,13 @@
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
+use fp_object::meta::Meta;
 use fp_object::status::Status;
-use fp_object::{Object, json};
+use fp_object::{Object, Value, json};
 
 use super::context::PluginContext;
 use super::errors::forbidden;
+use crate::claims::is_claim_label;
 use crate::names::{group, groups};
 
 pub struct SizeLimit(pub PluginContext);
@@ -38,13 +40,24 @@ impl Plugin for SizeLimit {
     }
 }
 
+fn n_claim_labels(object: &Object) -> usize {
+    let labels = object.at(&["metadata", "labels"]).and_then(Value::as_object);
+    labels.into_iter().flatten().filter(|(key, _)| is_claim_label(key)).count()
+}
+
 fn is_exempt(attributes: &Attributes<'_>, object: &Object) -> bool {
     if attributes.user.is_master() {
         // Aggregation is not exempt, because a tenant can use it to copy rules into any number of
         // roles.
         let aggregates =
             attributes.is(group::RBAC, "clusterroles") && object.contains_key("aggregationRule");
-        return !aggregates || attributes.cluster.is_system();
+        // Neither is labelling, which adds a label per claim to any number of objects.
+        let adds_labels = attributes.old.is_some_and(|old| {
+            n_claim_labels(old) < n_claim_labels(object)
+                && old.get("status") == object.get("status")
+                && old.finalizers() == object.finalizers()
+        });
+        return !(aggregates || adds_labels) || attributes.cluster.is_system();
     }
     // A roll probes the new slot by creating a workspace.
     attributes.user.in_group(groups::ADMIN) && attributes.is(group::TENANCY, "workspaces")

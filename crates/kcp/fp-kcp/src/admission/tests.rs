@@ -36,6 +36,7 @@ impl Fixture {
             paths: indexes.paths.clone(),
             types: indexes.type_lookup(),
             exports: indexes.exports.clone(),
+            consumers: indexes.consumers.clone(),
             rbac: indexes.rbac.clone(),
             resolver: indexes.resolver.clone(),
             namespace: Arc::new(|_, name| {

@@ -97,6 +97,23 @@ impl Definition {
     }
 }
 
+/// Removes the rule that makes the selector of a binding's claim immutable. Consumers narrow their
+/// claims in place, and kcp lets them although its CRD has this rule.
+fn allow_selector_changes(crd: &mut Object) {
+    let versions = crd.map_mut(&["spec"]).get_mut("versions").and_then(Value::as_array_mut);
+    for version in versions.into_iter().flatten() {
+        for list in
+            ["spec/properties/permissionClaims", "status/properties/appliedPermissionClaims"]
+        {
+            let path =
+                format!("/schema/openAPIV3Schema/properties/{list}/items/properties/selector");
+            if let Some(Value::Object(selector)) = version.pointer_mut(&path) {
+                selector.remove("x-kubernetes-validations");
+            }
+        }
+    }
+}
+
 fn is_condition_true(crd: &Object, kind: &str) -> bool {
     let list = crd.at(&["status", "conditions"]).and_then(Value::as_array);
     list.into_iter().flatten().any(|c| c["type"] == kind && c["status"] == "True")
@@ -169,6 +186,9 @@ impl Definition {
         if matches!(origin, Origin::Bound { terminating: true, .. }) {
             // The CRDs of a terminating binding are treated as terminating too.
             crd.set_meta("deletionTimestamp", "");
+        }
+        if matches!(origin, Origin::System { .. }) && crd.name() == "apibindings.apis.kcp.io" {
+            allow_selector_changes(&mut crd);
         }
         let mut info = match from_crd(&crd, origin.segment(), origin.to_resource_origin()) {
             Ok(info) => info,

@@ -192,6 +192,10 @@ impl Views {
         matching.map(|r| (r.uid.clone(), r.schema_name.clone())).min()
     }
 
+    pub fn uses(&self, bound_crd: &str) -> bool {
+        self.contents.iter().flat_map(|c| &c.resources).any(|r| &*r.uid == bound_crd)
+    }
+
     /// Returns an identity under which some cluster binds the resource.
     pub fn identity_of(&self, gr: &Gr) -> Option<Identity> {
         let all = self.contents.iter().flat_map(|c| &c.resources);

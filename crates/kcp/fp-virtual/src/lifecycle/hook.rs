@@ -8,6 +8,8 @@ use fp_kcp::names::{self, groups};
 use fp_object::Object;
 use fp_object::meta::Meta;
 
+use crate::filtered::Filter;
+
 #[derive(Clone, Copy, Debug)]
 pub enum Lifecycle {
     Initializing,
@@ -78,5 +80,11 @@ impl Hook {
             Lifecycle::Initializing => &workspace_type.initializer_permissions,
             Lifecycle::Terminating => &workspace_type.terminator_permissions,
         }
+    }
+}
+
+impl Filter for Hook {
+    fn is_visible(&self, entry: &Entry) -> bool {
+        self.selects(entry)
     }
 }

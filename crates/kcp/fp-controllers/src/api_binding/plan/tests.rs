@@ -79,11 +79,13 @@ fn check(fixture: &Fixture, want: &str) -> Object {
         export: fixture.export.as_ref().map(|e| (&provider, e)),
         exported: &fixture.exported,
         others: &fixture.others,
+        stranded: None,
     }];
     let snapshot = ApiBindingSnapshot {
         cluster: &cluster,
         logical_cluster: Some(&logical_cluster),
         bindings: &bindings,
+        rejected_crds: &BTreeMap::new(),
         crds: &["own.home.example.dev"].into(),
         now: "2026-01-01T00:00:00Z",
     };

@@ -1,0 +1,85 @@
+//! Plans `status.appliedPermissionClaims` and the condition `PermissionClaimsApplied`.
+//!
+//! Follows kcp's `pkg/reconciler/apis/permissionclaimlabel`.
+
+use std::collections::{BTreeMap, HashSet};
+
+use fp_base::ClusterName;
+use fp_informer::TableId;
+use fp_kcp::api::{self, ApiBindingSpec, ApiBindingStatus, PermissionClaim};
+use fp_kcp::claims;
+use fp_kcp::conditions::{self, Condition};
+use fp_kcp::names::condition::PERMISSION_CLAIMS_APPLIED;
+use fp_object::meta::Meta;
+use fp_object::{Object, Value};
+
+use crate::action::{self, Plan};
+use crate::context::{cluster_scoped, gvr};
+
+/// The reason why some objects still have the wrong labels.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unfinished {
+    InProgress,
+    Failed(String),
+}
+
+/// The tables that still need work.
+pub type Progress = BTreeMap<TableId, Unfinished>;
+
+pub fn plan(cluster: &ClusterName, bindings: &[Object], progress: &Progress, now: &str) -> Plan {
+    let update = |binding| {
+        action::update(
+            cluster_scoped(cluster, gvr::api_bindings()),
+            binding,
+            with_status(binding, progress, now)?,
+        )
+    };
+    Plan::none().then(bindings.iter().filter_map(update).collect())
+}
+
+/// Returns `None` until the binding controller has recorded the export's claims.
+fn with_status(binding: &Object, progress: &Progress, now: &str) -> Option<Object> {
+    binding.text(&["status", "apiExportClusterName"])?;
+    let spec: ApiBindingSpec = api::parse_field(binding, "spec");
+    let status: ApiBindingStatus = api::parse_field(binding, "status");
+    let requested: HashSet<String> =
+        status.export_permission_claims.iter().map(PermissionClaim::key).collect();
+    let given = binding.at(&["spec", "permissionClaims"]).and_then(Value::as_array);
+    let mut applied = BTreeMap::new();
+    let mut condition = Condition::new_true(PERMISSION_CLAIMS_APPLIED);
+    for (claim, given) in spec.permission_claims.iter().zip(given.into_iter().flatten()) {
+        if !claim.is_accepted()
+            || !requested.contains(&claim.key())
+            || claims::selector(claim).is_err()
+        {
+            continue;
+        }
+        match claims::claimed_table(claim).and_then(|table| progress.get_key_value(&table)) {
+            None => {
+                let mut given = given.as_object()?.clone();
+                given.remove("state");
+                applied.insert(claim.key(), given);
+            }
+            Some((table, unfinished)) => condition = not_applied(table, unfinished),
+        }
+    }
+    let mut new = binding.clone();
+    new.remove_at(&["status", "appliedPermissionClaims"]);
+    if !applied.is_empty() {
+        new.map_mut(&["status"])
+            .insert("appliedPermissionClaims".into(), applied.into_values().collect());
+    }
+    conditions::set(&mut new, now, condition);
+    Some(new)
+}
+
+fn not_applied(table: &TableId, unfinished: &Unfinished) -> Condition {
+    let (reason, severity, detail) = match unfinished {
+        Unfinished::InProgress => {
+            ("InProgress", "Info", format!("existing {} are being labelled", table.gr))
+        }
+        Unfinished::Failed(message) => ("InternalError", "Error", message.clone()),
+    };
+    let message = format!("Permission claims have not been fully applied: {detail}");
+    Condition::new_false(PERMISSION_CLAIMS_APPLIED, reason, severity, message)
+}

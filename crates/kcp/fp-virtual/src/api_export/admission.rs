@@ -1,0 +1,120 @@
+//! Keeps the objects that a provider writes within its claims.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use fp_admission::{Attributes, Operation, Plugin};
+use fp_base::ClusterScope;
+use fp_kcp::admission::forbidden;
+use fp_kcp::api::PermissionClaim;
+use fp_kcp::claims::{self, AcceptedClaim};
+use fp_kcp::names::{self, group};
+use fp_object::Object;
+use fp_object::meta::Meta;
+use fp_object::selector::Operator;
+use fp_object::status::Status;
+use fp_verbs::request::Verb;
+
+use super::claimed::ClaimedObjects;
+
+pub struct WithinClaims(pub Arc<ClaimedObjects>);
+
+#[async_trait]
+impl Plugin for WithinClaims {
+    fn name(&self) -> &'static str {
+        "virtual.kcp.io/WithinClaims"
+    }
+
+    /// Adds the claim's `matchLabels`, so that a provider does not have to know them.
+    async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
+        let claims = self.claims(attributes);
+        let Some(claim) = claims.first().filter(|_| !selects(&claims, object)) else {
+            return Ok(());
+        };
+        for requirement in claim.selector.requirements() {
+            let (Operator::Equals, [value]) = (requirement.operator(), requirement.values()) else {
+                continue;
+            };
+            let key = requirement.key();
+            if object.label(key).is_some_and(|given| given != value) {
+                return Err(forbidden(
+                    attributes,
+                    Some(object),
+                    format!("protected label {key} must have value {value}"),
+                ));
+            }
+            object.set_label(key, value);
+        }
+        Ok(())
+    }
+
+    async fn validate(
+        &self,
+        attributes: &Attributes<'_>,
+        object: Option<&Object>,
+    ) -> Result<(), Status> {
+        if !object
+            .or(attributes.old)
+            .is_some_and(|object| selects(&self.claims(attributes), object))
+        {
+            return Err(forbidden(attributes, object, "object does not match required labels"));
+        }
+        match object {
+            Some(binding) if claims::is_bindings(&attributes.info.gr) => {
+                self.check_accepted_claims(attributes, binding).await
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl WithinClaims {
+    fn claims(&self, attributes: &Attributes<'_>) -> Vec<Arc<AcceptedClaim>> {
+        // An update or a patch can create an object.
+        let verb =
+            if attributes.operation == Operation::Create { Verb::Create } else { self.0.verb };
+        self.0.claims(attributes.cluster, verb)
+    }
+
+    /// Stops a provider with a claim on APIBindings from accepting claims that it does not hold.
+    /// Otherwise, that one claim would give it the whole workspace.
+    async fn check_accepted_claims(
+        &self,
+        attributes: &Attributes<'_>,
+        binding: &Object,
+    ) -> Result<(), Status> {
+        let shared = &self.0.shared;
+        let export: Arc<str> = binding.label(names::EXPORT_LABEL).unwrap_or_default().into();
+        let name: Arc<str> = attributes.name.into();
+        let held = shared.indexes.consumers.claims(attributes.cluster, |claim| {
+            claim.export == self.0.export.label || (claim.binding == name && claim.export == export)
+        });
+        let written: Vec<PermissionClaim> =
+            serde_json::from_value(claims::written(attributes, Some(binding))).unwrap_or_default();
+        let mut accepted =
+            written.into_iter().filter_map(|claim| AcceptedClaim::new(&name, &export, claim));
+        let Some(extra) = accepted.find(|claim| !held.iter().any(|held| held.covers(claim))) else {
+            return Ok(());
+        };
+        // A caller who may create bindings in the workspace itself gains nothing here.
+        let scope = ClusterScope::One(attributes.cluster.clone());
+        let direct = fp_auth::Attributes::for_resource(
+            attributes.user,
+            Some(&scope),
+            "create",
+            [group::APIS, attributes.version, "apibindings"],
+        );
+        if shared.authorizer.authorize(&direct).await.allowed() {
+            return Ok(());
+        }
+        let message = format!(
+            "cannot accept a claim on {} that goes beyond the claims accepted for this APIExport",
+            extra.table.gr
+        );
+        Err(forbidden(attributes, Some(binding), message))
+    }
+}
+
+fn selects(claims: &[Arc<AcceptedClaim>], object: &Object) -> bool {
+    claims.iter().any(|claim| claim.selector.matches_object(object))
+}
