@@ -41,7 +41,7 @@ const RULES: &[(&str, &str, &str)] = &[
     ("controllers", "base go object schema builtin informer verbs kcp runtime", "tokio"),
     ("front", "", "tokio"),
     ("roll", "base object front", "tokio rustls"),
-    ("cli", "base object", "rustls"),
+    ("cli", "base go object", "rustls"),
 ];
 
 pub struct Package {

@@ -17,7 +17,7 @@ use rustls::sign::CertifiedKey;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use ureq::config::Config;
-use ureq::http::{Response, StatusCode, Uri, header};
+use ureq::http::{Request, Response, StatusCode, Uri, header};
 use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
@@ -54,6 +54,10 @@ impl Error {
 
     pub fn is_forbidden(&self) -> bool {
         matches!(self, Error::Status { code, .. } if *code == StatusCode::FORBIDDEN)
+    }
+
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Error::Status { reason, .. } if reason == "Conflict")
     }
 
     pub fn is_already_exists(&self) -> bool {
@@ -120,7 +124,7 @@ impl Client {
         resource: Resource,
         name: &str,
     ) -> Result<T, Error> {
-        let path = cluster_path(cluster, &resource_path(resource, name));
+        let path = cluster_path(cluster, &resource_path(resource, None, name));
         self.request("Get", &path, None, Some((resource, name)))
     }
 
@@ -130,8 +134,31 @@ impl Client {
         resource: Resource,
         object: &serde_json::Value,
     ) -> Result<T, Error> {
-        let path = cluster_path(cluster, &resource_path(resource, ""));
+        let namespace = object["metadata"]["namespace"].as_str();
+        let path = cluster_path(cluster, &resource_path(resource, namespace, ""));
         self.request("Post", &path, Some(object.to_string()), Some((resource, "")))
+    }
+
+    pub fn update<T: DeserializeOwned>(
+        &self,
+        cluster: &ClusterPath,
+        resource: Resource,
+        name: &str,
+        object: &serde_json::Value,
+    ) -> Result<T, Error> {
+        let path = cluster_path(cluster, &resource_path(resource, None, name));
+        self.request("Put", &path, Some(object.to_string()), Some((resource, name)))
+    }
+
+    pub fn delete(
+        &self,
+        cluster: &ClusterPath,
+        resource: Resource,
+        name: &str,
+    ) -> Result<(), Error> {
+        let path = cluster_path(cluster, &resource_path(resource, None, name));
+        self.request::<serde::de::IgnoredAny>("Delete", &path, None, Some((resource, name)))?;
+        Ok(())
     }
 
     /// Returns the number of API groups or versions that a workspace serves at `path`. As in
@@ -161,7 +188,8 @@ impl Client {
             url: display_url(),
             reason: self.transport_reason(&error),
         };
-        let mut response = self.send(&format!("{}{path}", self.origin), body).map_err(transport)?;
+        let mut response =
+            self.send(verb, &format!("{}{path}", self.origin), body).map_err(transport)?;
         let code = response.status();
         let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
         let body = body.map_err(transport)?;
@@ -175,18 +203,21 @@ impl Client {
         Err(status_error(verb, code, &body, requested))
     }
 
-    fn send(&self, url: &str, body: Option<String>) -> Result<Response<Body>, ureq::Error> {
+    fn send(
+        &self,
+        verb: &str,
+        url: &str,
+        body: Option<String>,
+    ) -> Result<Response<Body>, ureq::Error> {
         let host = self.host_header.iter().map(|host| ("Host".to_owned(), host.clone()));
         let headers = self.headers.iter().cloned().chain(host);
+        let request = Request::builder().method(verb.to_uppercase().as_str()).uri(url);
+        let request = request.header(header::ACCEPT, "application/json");
+        let request = headers.fold(request, |r, (k, v)| r.header(k, v));
         match body {
-            None => {
-                let request = self.agent.get(url).header(header::ACCEPT, "application/json");
-                headers.fold(request, |r, (k, v)| r.header(k, v)).call()
-            }
+            None => self.agent.run(request.body(())?),
             Some(body) => {
-                let request = self.agent.post(url).header(header::ACCEPT, "application/json");
-                let request = request.header(header::CONTENT_TYPE, "application/json");
-                headers.fold(request, |r, (k, v)| r.header(k, v)).send(body)
+                self.agent.run(request.header(header::CONTENT_TYPE, "application/json").body(body)?)
             }
         }
     }
@@ -207,9 +238,14 @@ fn cluster_path(cluster: &ClusterPath, path: &str) -> String {
     format!("/clusters/{cluster}{path}")
 }
 
-fn resource_path(Resource(group, version, plural): Resource, name: &str) -> String {
+fn resource_path(
+    Resource(group, version, plural): Resource,
+    namespace: Option<&str>,
+    name: &str,
+) -> String {
     let slash = if name.is_empty() { "" } else { "/" };
-    format!("/apis/{group}/{version}/{plural}{slash}{name}")
+    let scope = namespace.map(|n| format!("/namespaces/{n}")).unwrap_or_default();
+    format!("/apis/{group}/{version}{scope}/{plural}{slash}{name}")
 }
 
 fn is_loopback(host: &str) -> bool {

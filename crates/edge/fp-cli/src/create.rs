@@ -1,21 +1,18 @@
 //! `kubectl create workspace <name>`: creates a workspace and waits until it is ready.
 
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{bail, ensure};
 use fp_base::ClusterPath;
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::session::{self, Session, TypeReference, WORKSPACES, Workspace};
+use crate::session::{self, Reference, Session, WORKSPACES, Workspace};
 use crate::streams::Streams;
+use crate::wait::Deadline;
 use crate::{context, enter, selector};
 
 const READY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// A workspace is usually ready within milliseconds, so polling starts with a short interval.
-const POLL_INTERVAL_MIN: Duration = Duration::from_millis(20);
-const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// Creates the workspace `name`.
 pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyhow::Result<()> {
@@ -55,7 +52,8 @@ pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyh
         streams.out.flush()?;
     }
     if !ready {
-        workspace = wait_until_ready(&session.client, parent.path(), name)?;
+        let deadline = Deadline::after(READY_WAIT_MAX);
+        workspace = wait_until_ready(&session.client, parent.path(), name, deadline)?;
     }
     writeln!(streams.out, "{title} is ready to use.")?;
 
@@ -76,12 +74,12 @@ pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyh
 }
 
 /// Parses `name` or `path:name`, and lowercases the name.
-fn parse_type(text: &str) -> TypeReference {
+fn parse_type(text: &str) -> Reference {
     let (path, name) = text.rsplit_once(':').unwrap_or(("", text));
-    TypeReference { path: path.to_owned(), name: name.to_lowercase() }
+    Reference { path: path.to_owned(), name: name.to_lowercase() }
 }
 
-fn workspace_object(name: &str, kind: Option<&TypeReference>, selector: Option<Value>) -> Value {
+pub fn workspace_object(name: &str, kind: Option<&Reference>, selector: Option<Value>) -> Value {
     let mut spec = json!({});
     if let Some(kind) = kind {
         spec["type"] = json!({ "name": kind.name });
@@ -97,8 +95,8 @@ fn workspace_object(name: &str, kind: Option<&TypeReference>, selector: Option<V
 
 fn check_type(
     name: &str,
-    requested: &TypeReference,
-    existing: Option<&TypeReference>,
+    requested: &Reference,
+    existing: Option<&Reference>,
 ) -> anyhow::Result<()> {
     let existing = existing.cloned().unwrap_or_default();
     let differs = (!existing.name.is_empty() && existing.name != requested.name)
@@ -113,29 +111,21 @@ fn check_type(
     Ok(())
 }
 
-fn wait_until_ready(
+/// Waits until a workspace is ready. On a timeout, the error lists its failing conditions.
+pub fn wait_until_ready(
     client: &Client,
     parent: &ClusterPath,
     name: &str,
+    deadline: Deadline,
 ) -> anyhow::Result<Workspace> {
-    let started = Instant::now();
-    let mut interval = POLL_INTERVAL_MIN;
-    loop {
-        let workspace =
-            session::get_workspace(client, parent, name).context("waiting for the workspace")?;
-        if workspace.is_ready() {
-            return Ok(workspace);
-        }
-        if started.elapsed() >= READY_WAIT_MAX {
-            let phase = workspace.status.phase;
-            bail!(
-                "workspace {name:?} is not ready after {}s (phase {phase:?})",
-                READY_WAIT_MAX.as_secs()
-            );
-        }
-        thread::sleep(interval);
-        interval = (interval * 2).min(POLL_INTERVAL_MAX);
-    }
+    let workspace =
+        deadline.poll(|| session::get_workspace(client, parent, name), Workspace::is_ready)?;
+    ensure!(
+        workspace.is_ready(),
+        "workspace {name:?} is not ready after {deadline} {}",
+        workspace.status.describe()
+    );
+    Ok(workspace)
 }
 
 #[cfg(test)]

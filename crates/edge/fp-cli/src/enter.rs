@@ -5,17 +5,16 @@
 //! previous workspace. The pure functions [`plan_switch`] and [`plan_swap`] compute their new
 //! contents.
 
-use std::collections::BTreeSet;
 use std::io::Write;
 
 use anyhow::{Context as _, bail};
 use fp_base::ClusterPath;
-use serde::Deserialize;
 
-use crate::client::{Client, Resource};
+use crate::binding::{API_BINDINGS, Binding, Claim};
+use crate::client::Client;
 use crate::kubeconfig::{ConfigEntry, Edit, Kubeconfig, Section};
 use crate::path::{self, Destination, ResolvedPath, WorkspaceUrl};
-use crate::session::{self, List, Session, TypeReference};
+use crate::session::{self, List, Reference, Session};
 use crate::streams::Streams;
 
 const CURRENT: &str = "workspace.kcp.io/current";
@@ -25,8 +24,6 @@ const LEGACY_NOTE: &str = "Note: Using 'root:' to define an absolute path is no 
     ':root' to specify an absolute path.";
 const HOME_NOTE: &str = "Note: 'kubectl ws' now matches 'cd' semantics: go to home workspace. 'kubectl ws -' to go \
     back. 'kubectl ws .' to print current workspace.";
-
-const API_BINDINGS: Resource = Resource("apis.kcp.io", "v1alpha2", "apibindings");
 
 /// Enters the workspace at the path `input`, or the home workspace if `input` is empty.
 pub fn run(
@@ -66,12 +63,21 @@ pub fn run(
     Ok(())
 }
 
+/// Returns whether the meaning of a path argument depends on the current workspace.
+pub fn is_relative(input: &str) -> bool {
+    match path::interpret(input, session::home_dir().as_deref()).destination {
+        Destination::Current | Destination::Root => true,
+        Destination::Previous | Destination::Home(_) => false,
+        Destination::Path(path) => !path.starts_with(':'),
+    }
+}
+
 /// Prints the workspace that a server URL points to.
 pub fn print_current(
     out: &mut dyn Write,
     server: &str,
     short: bool,
-    kind: Option<&TypeReference>,
+    kind: Option<&Reference>,
 ) -> anyhow::Result<()> {
     match (WorkspaceUrl::parse(server), kind) {
         (None, _) if short => {}
@@ -114,7 +120,7 @@ fn home_path(client: &Client) -> anyhow::Result<ClusterPath> {
 /// Checks that the user can enter the workspace, and returns its type if the parent is readable.
 /// Access is checked with a discovery request, because a user may have access to a workspace but
 /// not to its parent.
-fn check_access(client: &Client, resolved: &ResolvedPath) -> anyhow::Result<Option<TypeReference>> {
+fn check_access(client: &Client, resolved: &ResolvedPath) -> anyhow::Result<Option<Reference>> {
     let denied = match client.discover(&resolved.path, "/apis") {
         Ok(0) => client.discover(&resolved.path, "/api").unwrap_or(0) == 0,
         Ok(_) => false,
@@ -125,7 +131,7 @@ fn check_access(client: &Client, resolved: &ResolvedPath) -> anyhow::Result<Opti
     let mut kind = None;
     let mut not_found = false;
     if resolved.path.as_str() == "root" {
-        kind = Some(TypeReference { path: String::new(), name: "root".to_owned() });
+        kind = Some(Reference { path: String::new(), name: "root".to_owned() });
     } else if let Some((parent, name)) = path::split(&resolved.path).filter(|_| !resolved.had_dots)
     {
         // The Go plugin prints no type if the path contains dots. Match that, because scripts may
@@ -146,7 +152,7 @@ fn switch(
     session: &Session<'_>,
     context: &ConfigEntry,
     to: &WorkspaceUrl,
-    kind: Option<&TypeReference>,
+    kind: Option<&Reference>,
     short: bool,
     streams: &mut Streams<'_>,
 ) -> anyhow::Result<()> {
@@ -204,48 +210,6 @@ fn cluster_of(config: &Kubeconfig, context: &ConfigEntry) -> anyhow::Result<Conf
         .with_context(|| format!("cluster {name:?} not found in kubeconfig"))
 }
 
-#[derive(Deserialize)]
-struct Binding {
-    metadata: session::Metadata,
-    #[serde(default)]
-    spec: BindingSpec,
-    #[serde(default)]
-    status: BindingStatus,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct BindingSpec {
-    permission_claims: Vec<Claim>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct BindingStatus {
-    export_permission_claims: Vec<Claim>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct Claim {
-    group: String,
-    resource: String,
-    identity_hash: String,
-    verbs: BTreeSet<String>,
-    state: String,
-}
-
-impl Claim {
-    fn display_name(&self) -> String {
-        let Claim { group, resource, identity_hash, .. } = self;
-        match (group.is_empty(), identity_hash.is_empty()) {
-            (true, _) => resource.clone(),
-            (false, true) => format!("{resource}.{group}"),
-            (false, false) => format!("{resource}.{group}:{identity_hash}"),
-        }
-    }
-}
-
 /// Warns about permission claims that are neither accepted nor rejected. A failure to read them
 /// does not fail the command.
 fn report_claims(client: &Client, server: &str, streams: &mut Streams<'_>) -> anyhow::Result<()> {
@@ -266,12 +230,8 @@ fn claim_warnings(bindings: &[Binding]) -> String {
     for binding in bindings {
         let name = &binding.metadata.name;
         for exported in &binding.status.export_permission_claims {
-            let same = |c: &&Claim| {
-                c.group == exported.group
-                    && c.resource == exported.resource
-                    && c.identity_hash == exported.identity_hash
-            };
-            let specified = binding.spec.permission_claims.iter().rfind(same);
+            let specified =
+                binding.spec.permission_claims.iter().rfind(|c| c.same_resource(exported));
             let claim = exported.display_name();
             if specified.is_none() {
                 out.push_str(&format!(
@@ -284,14 +244,11 @@ fn claim_warnings(bindings: &[Binding]) -> String {
                     "Warning: claim for {claim} specified on APIBinding {name} but not accepted or rejected.\n"
                 ));
             }
-            if specified.is_none_or(|c| c.verbs != exported.verbs) {
-                let list = |verbs: Option<&BTreeSet<String>>| {
-                    verbs
-                        .map(|v| v.iter().map(String::as_str).collect::<Vec<_>>().join(","))
-                        .unwrap_or_default()
+            if specified.is_none_or(|c| c.verb_set() != exported.verb_set()) {
+                let list = |claim: Option<&Claim>| {
+                    claim.map(|c| Vec::from_iter(c.verb_set()).join(",")).unwrap_or_default()
                 };
-                let (actual, expected) =
-                    (list(specified.map(|c| &c.verbs)), list(specified.map(|_| &exported.verbs)));
+                let (actual, expected) = (list(specified), list(specified.map(|_| exported)));
                 out.push_str(&format!(
                     "Warning: allowed verbs ({actual}) on claim for {claim} on APIBinding {name} do not match \
                      expected verbs ({expected}).\n"

@@ -7,6 +7,9 @@
 //! Invariant: after [`parse`], [`Flags`] only contains flags that the command accepts.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::commands::{Command, EntryPoint, Flag, FlagKind, all_flags, group_member, subcommand};
 
 /// A parsed command line.
 #[derive(Debug)]
@@ -16,28 +19,6 @@ pub struct Invocation {
     pub args: Vec<String>,
 }
 
-/// A plugin subcommand.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Command {
-    /// `ws [path]` and `ws use path`.
-    Use,
-    Current,
-    Create,
-    CreateContext,
-    Tree,
-    Help,
-    Version,
-}
-
-/// The plugin binary that was invoked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EntryPoint {
-    /// `kubectl ws`, with subcommands.
-    Workspace,
-    /// `kubectl create workspace`.
-    Create,
-}
-
 /// The flags that were set, keyed by long name. A switch has the value `true` or `false`.
 #[derive(Debug, Default)]
 pub struct Flags(BTreeMap<&'static str, String>);
@@ -45,12 +26,48 @@ pub struct Flags(BTreeMap<&'static str, String>);
 impl Flags {
     /// Returns the value of a flag if it is set and not empty.
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str).filter(|v| !v.is_empty())
+        self.raw(name).filter(|v| !v.is_empty())
+    }
+
+    /// Returns the value of a flag if it is set, even if it is empty.
+    pub fn raw(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
     }
 
     /// Returns whether a switch is on.
     pub fn is_enabled(&self, name: &str) -> bool {
         self.0.get(name).is_some_and(|v| v == "true")
+    }
+
+    /// Returns the values of a list flag.
+    pub fn list(&self, name: &str) -> impl Iterator<Item = &str> {
+        self.text(name).unwrap_or_default().split(',').filter(|value| !value.is_empty())
+    }
+
+    pub fn duration(&self, name: &'static str) -> Result<Option<Duration>, Error> {
+        self.parsed(name, "a duration such as 30s", fp_go::duration::parse_non_negative)
+    }
+
+    pub fn integer(&self, name: &'static str) -> Result<Option<i64>, Error> {
+        self.parsed(name, "an integer", |value| value.parse().ok())
+    }
+
+    fn parsed<T>(
+        &self,
+        flag: &'static str,
+        expected: &'static str,
+        parse: fn(&str) -> Option<T>,
+    ) -> Result<Option<T>, Error> {
+        let Some(value) = self.0.get(flag) else { return Ok(None) };
+        parse(value).map(Some).ok_or_else(|| Error::Value { flag, value: value.clone(), expected })
+    }
+
+    fn set(&mut self, flag: &Flag, value: String) {
+        let value = match self.0.get(flag.long) {
+            Some(earlier) if flag.kind == FlagKind::List => format!("{earlier},{value}"),
+            _ => value,
+        };
+        self.0.insert(flag.long, value);
     }
 }
 
@@ -73,141 +90,12 @@ pub enum Error {
     NotBool { flag: String, value: String },
     #[error("accepts 1 arg(s), received {0}")]
     OneArg(usize),
-}
-
-struct Flag {
-    long: &'static str,
-    short: Option<char>,
-    kind: FlagKind,
-    help: &'static str,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum FlagKind {
-    Text,
-    Switch,
-}
-
-const fn string_flag(long: &'static str, help: &'static str) -> Flag {
-    Flag { long, short: None, kind: FlagKind::Text, help }
-}
-
-const fn switch(long: &'static str, help: &'static str) -> Flag {
-    Flag { long, short: None, kind: FlagKind::Switch, help }
-}
-
-/// Connection flags, which all commands accept.
-const CONNECTION: &[Flag] = &[
-    string_flag("kubeconfig", "path to the kubeconfig file"),
-    string_flag("context", "kubeconfig context to use"),
-    string_flag("user", "kubeconfig user to use"),
-    Flag {
-        long: "namespace",
-        short: Some('n'),
-        kind: FlagKind::Text,
-        help: "ignored; workspaces are not namespaced",
-    },
-    string_flag("server", "address and port of the server"),
-    string_flag("token", "bearer token"),
-    string_flag("username", "user name for basic authentication"),
-    string_flag("password", "password for basic authentication"),
-    string_flag("as-uid", "uid of the user that the kubeconfig impersonates"),
-    string_flag("certificate-authority", "path to the server's CA certificate"),
-    switch("insecure-skip-tls-verify", "do not verify the server's certificate"),
-    string_flag("tls-server-name", "name to verify the server's certificate against"),
-    string_flag("proxy-url", "not available in this version"),
-    switch("disable-compression", "ignored; responses are never compressed"),
-];
-
-/// klog flags. Users often pass them to every plugin, so they are accepted and ignored.
-const LOGGING: &[Flag] = &[
-    Flag {
-        long: "v",
-        short: Some('v'),
-        kind: FlagKind::Text,
-        help: "log level (ignored, like all other klog flags)",
-    },
-    string_flag("vmodule", ""),
-    string_flag("log_dir", ""),
-    string_flag("log_file", ""),
-    string_flag("log_file_max_size", ""),
-    string_flag("log_backtrace_at", ""),
-    string_flag("stderrthreshold", ""),
-    string_flag("alsologtostderrthreshold", ""),
-    switch("add_dir_header", ""),
-    switch("alsologtostderr", ""),
-    switch("legacy_stderr_threshold_behavior", ""),
-    switch("logtostderr", ""),
-    switch("one_output", ""),
-    switch("skip_headers", ""),
-    switch("skip_log_headers", ""),
-];
-
-const META: &[Flag] = &[
-    Flag { long: "help", short: Some('h'), kind: FlagKind::Switch, help: "show this help" },
-    switch("version", "show the version"),
-];
-
-const SHORT_OUTPUT: Flag = switch("short", "print only the path of the workspace");
-const INTERACTIVE: Flag = Flag {
-    long: "interactive",
-    short: Some('i'),
-    kind: FlagKind::Switch,
-    help: "not available in this version",
-};
-const WORKSPACE: Flag = Flag {
-    long: "workspace",
-    short: Some('w'),
-    kind: FlagKind::Text,
-    help: "workspace to work in: \":absolute:path\", \"relative\", \".\" or \"..\"",
-};
-
-const USE: &[Flag] = &[SHORT_OUTPUT, INTERACTIVE];
-const CURRENT: &[Flag] = &[SHORT_OUTPUT];
-const CREATE: &[Flag] = &[
-    string_flag("type", "workspace type: \"name\" or \"path:name\""),
-    switch("enter", "enter the workspace once it is ready"),
-    switch(
-        "ignore-existing",
-        "succeed if the workspace already exists; --type, if given, must be absolute",
-    ),
-    string_flag("location-selector", "label selector for the shards to choose from"),
-    string_flag("create-context", "create a kubeconfig context with this name for the workspace"),
-    WORKSPACE,
-];
-const CREATE_CONTEXT: &[Flag] = &[switch("overwrite", "replace the context if it exists")];
-const TREE: &[Flag] = &[
-    Flag { long: "full", short: Some('f'), kind: FlagKind::Switch, help: "show full paths" },
-    INTERACTIVE,
-    switch("wide", "show phases of workspaces and logical clusters"),
-    WORKSPACE,
-];
-
-fn command_flags(command: Command) -> &'static [Flag] {
-    match command {
-        Command::Use => USE,
-        Command::Current => CURRENT,
-        Command::Create => CREATE,
-        Command::CreateContext => CREATE_CONTEXT,
-        Command::Tree => TREE,
-        Command::Help | Command::Version => &[],
-    }
-}
-
-fn all_flags(command: Command) -> impl Iterator<Item = &'static Flag> {
-    command_flags(command).iter().chain(CONNECTION).chain(LOGGING).chain(META)
-}
-
-fn subcommand(word: &str) -> Option<Command> {
-    Some(match word {
-        "use" | "cd" => Command::Use,
-        "current" => Command::Current,
-        "create" => Command::Create,
-        "create-context" => Command::CreateContext,
-        "tree" => Command::Tree,
-        "help" => Command::Help,
-        _ => return None,
-    })
+    #[error("unexpected arguments: [{}]", .0.join(" "))]
+    UnexpectedArgs(Vec<String>),
+    #[error("unknown command {0:?} for {1:?}")]
+    UnknownCommand(String, &'static str),
+    #[error("invalid argument {value:?} for \"--{flag}\" flag: must be {expected}")]
+    Value { flag: &'static str, value: String, expected: &'static str },
 }
 
 /// Returns the subcommand without parsing the flags, so it works even if they are invalid.
@@ -217,7 +105,11 @@ pub fn find_subcommand(words: &[String]) -> Option<Command> {
 
 /// Parses a command line.
 pub fn parse(entry: EntryPoint, words: &[String]) -> Result<Invocation, Error> {
-    let mut command = if entry == EntryPoint::Create { Command::Create } else { Command::Use };
+    let mut command = match entry {
+        EntryPoint::Workspace => Command::Use,
+        EntryPoint::Create => Command::Create,
+        EntryPoint::Kcp => Command::Group("kcp"),
+    };
     let mut expects_subcommand = entry == EntryPoint::Workspace;
     let mut has_subcommand = entry == EntryPoint::Create;
     let mut flags = Flags::default();
@@ -231,6 +123,10 @@ pub fn parse(entry: EntryPoint, words: &[String]) -> Result<Invocation, Error> {
             parse_long(command, long, &mut rest, &mut flags)?;
         } else if word.len() > 1 && word.starts_with('-') {
             parse_short(command, &word[1..], &mut rest, &mut flags)?;
+        } else if let Command::Group(group) = command {
+            command = group_member(group, word)
+                .ok_or_else(|| Error::UnknownCommand(word.clone(), group))?;
+            expects_subcommand = command == Command::Use;
         } else if let Some(sub) = subcommand(word).filter(|_| expects_subcommand) {
             (command, expects_subcommand, has_subcommand) = (sub, false, true);
         } else {
@@ -245,6 +141,14 @@ pub fn parse(entry: EntryPoint, words: &[String]) -> Result<Invocation, Error> {
     }
     let command = match command {
         Command::Create if args.len() != 1 => return Err(Error::OneArg(args.len())),
+        Command::Bind | Command::GetClaims | Command::AcceptClaim | Command::RejectClaim
+            if args.len() > 1 =>
+        {
+            return Err(Error::OneArg(args.len()));
+        }
+        Command::Snapshot | Command::Quickstart if !args.is_empty() => {
+            return Err(Error::UnexpectedArgs(args));
+        }
         // The Go plugins' RunE functions print the help text if the number of arguments is wrong.
         Command::Use if args.len() > 1 || (has_subcommand && args.is_empty()) => Command::Help,
         Command::CreateContext if args.len() > 1 => Command::Help,
@@ -268,12 +172,14 @@ fn parse_long<'a>(
         .find(|f| f.long == name)
         .ok_or_else(|| Error::UnknownLong(name.to_owned()))?;
     let value = match (value, flag.kind) {
-        (Some(value), FlagKind::Text) => value.to_owned(),
+        (Some(value), FlagKind::Text | FlagKind::List) => value.to_owned(),
         (Some(value), FlagKind::Switch) => parse_bool(format!("--{name}"), value)?,
         (None, FlagKind::Switch) => "true".to_owned(),
-        (None, FlagKind::Text) => rest.next().cloned().ok_or(Error::NoValue(flag.long))?,
+        (None, FlagKind::Text | FlagKind::List) => {
+            rest.next().cloned().ok_or(Error::NoValue(flag.long))?
+        }
     };
-    flags.0.insert(flag.long, value);
+    flags.set(flag, value);
     Ok(())
 }
 
@@ -295,20 +201,20 @@ fn parse_short<'a>(
                 remaining = "";
                 parse_bool(format!("-{letter}, --{}", flag.long), value)?
             }
-            (Some(value), FlagKind::Text) => {
+            (Some(value), FlagKind::Text | FlagKind::List) => {
                 remaining = "";
                 value.to_owned()
             }
             (None, FlagKind::Switch) => "true".to_owned(),
-            (None, FlagKind::Text) if !remaining.is_empty() => {
+            (None, FlagKind::Text | FlagKind::List) if !remaining.is_empty() => {
                 std::mem::take(&mut remaining).to_owned()
             }
-            (None, FlagKind::Text) => rest
+            (None, FlagKind::Text | FlagKind::List) => rest
                 .next()
                 .cloned()
                 .ok_or_else(|| Error::NoShortValue(letter, group_rest.to_owned()))?,
         };
-        flags.0.insert(flag.long, value);
+        flags.set(flag, value);
     }
     Ok(())
 }
@@ -319,57 +225,6 @@ fn parse_bool(flag: String, value: &str) -> Result<String, Error> {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok("true".to_owned()),
         "0" | "f" | "F" | "false" | "FALSE" | "False" => Ok("false".to_owned()),
         _ => Err(Error::NotBool { flag, value: value.to_owned() }),
-    }
-}
-
-/// Returns the help text for a plugin.
-pub fn help(entry: EntryPoint) -> String {
-    let (head, commands): (&str, &[Command]) = match entry {
-        EntryPoint::Create => (
-            "Creates a workspace.\n\nUsage:\n  kubectl create workspace <name> [flags]\n",
-            &[Command::Create],
-        ),
-        EntryPoint::Workspace => (
-            WORKSPACE_HELP,
-            &[Command::Use, Command::Create, Command::CreateContext, Command::Tree],
-        ),
-    };
-    let mut out = head.to_owned();
-    for command in commands {
-        let title = match command {
-            Command::Create => "create",
-            Command::CreateContext => "create-context",
-            Command::Tree => "tree",
-            _ => "use, current",
-        };
-        push_flags(&mut out, &format!("Flags for {title}"), command_flags(*command));
-    }
-    push_flags(&mut out, "Flags for all commands", CONNECTION);
-    push_flags(&mut out, "Other", &LOGGING[..1]);
-    push_flags(&mut out, "", META);
-    out
-}
-
-const WORKSPACE_HELP: &str = "Manages workspaces.
-
-Usage:
-  kubectl ws [use] <path>            enter a workspace
-  kubectl ws current                 print the current workspace
-  kubectl ws create <name>           deprecated: use kubectl create workspace
-  kubectl ws create-context [name]   create a kubeconfig context for the current workspace
-  kubectl ws tree                    print the workspaces below the current one
-
-A path is relative (\"team:app\"), absolute (\":root:team\"), \".\" (current), \"..\" (parent), \"-\" (previous),
-\":\" (root) or \"~\" (home, if the server has home workspaces). \"/\" can be used instead of \":\".
-";
-
-fn push_flags(out: &mut String, title: &str, flags: &[Flag]) {
-    if !title.is_empty() {
-        out.push_str(&format!("\n{title}:\n"));
-    }
-    for flag in flags {
-        let short = flag.short.map_or("    ".to_owned(), |c| format!("-{c}, "));
-        out.push_str(&format!("  {short}--{:<26} {}\n", flag.long, flag.help));
     }
 }
 
@@ -410,6 +265,25 @@ mod tests {
         );
         ws("a --help", expect![[r#"Help {"help": "true"} ["a"]"#]]);
         ws("--version", expect![[r#"Version {"version": "true"} []"#]]);
+    }
+
+    #[test]
+    fn parses_kcp_command_lines() {
+        let kcp = |line: &str, expected: Expect| check(EntryPoint::Kcp, line, expected);
+        kcp("-w a claims get apibinding b", expect![[r#"GetClaims {"workspace": "a"} ["b"]"#]]);
+        kcp("-w a ws tree", expect![[r#"Tree {"workspace": "a"} []"#]]);
+        kcp(
+            "bind apiexport --accept-permission-claim a,b --accept-permission-claim=c",
+            expect![[r#"Bind {"accept-permission-claim": "a,b,c"} []"#]],
+        );
+        kcp(
+            "crd snapshot -f - -ojson",
+            expect![[r#"Snapshot {"filename": "-", "output": "json"} []"#]],
+        );
+        kcp("crd snapshot -w a", expect!["Error: unknown shorthand flag: 'w' in -w"]);
+        kcp("claims grant", expect![[r#"Error: unknown command "grant" for "kcp claims""#]]);
+        kcp("claims accept a b", expect!["Error: accepts 1 arg(s), received 2"]);
+        kcp("quickstart a b", expect!["Error: unexpected arguments: [a b]"]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The kubectl plugins `kubectl ws`, `kubectl create workspace` and `kubectl kcp workspace`. The
+//! The kubectl plugins `kubectl ws`, `kubectl create workspace` and `kubectl kcp`. The
 //! name that the binary is invoked with selects the plugin.
 //!
 //! A plugin parses the command line (`flags`), loads the kubeconfig (`kubeconfig`, `connect`),
@@ -7,26 +7,36 @@
 //!
 //! This crate does not depend on the server crates. It only talks to the server over HTTP.
 
+mod bind;
+mod binding;
+mod browser;
+mod claims;
 mod client;
+mod columns;
+mod commands;
 mod connect;
 mod context;
 mod create;
+mod decision;
 mod enter;
 mod flags;
+mod help;
 mod kubeconfig;
 mod path;
+mod quickstart;
 mod selector;
 mod session;
+mod snapshot;
 mod streams;
 mod tree;
+mod wait;
 
 use std::io::{self, Write};
 
-use crate::flags::{Command, EntryPoint};
+use crate::commands::{Command, EntryPoint};
+use crate::decision::State;
+use crate::flags::Flags;
 use crate::streams::Streams;
-
-/// Subcommands of Go's `kubectl kcp` that are not implemented yet.
-const KCP_UNAVAILABLE: [&str; 4] = ["bind", "claims", "crd", "quickstart"];
 
 const CREATE_DEPRECATED: &str = "Command \"create\" is deprecated, install the 'kubectl create workspace' plugin \
     instead, compare https://docs.kcp.io/kcp/latest/setup/kubectl-plugin/.";
@@ -46,7 +56,8 @@ pub fn run(binary_name: &str, args: &[String]) -> u8 {
     match result.and_then(|()| Ok(flushed?)) {
         Ok(()) => 0,
         Err(error) => {
-            let prefix = if plugin(binary_name) == Some(Plugin::Kcp) { "error" } else { "Error" };
+            let prefix =
+                if plugin(binary_name) == Some(EntryPoint::Kcp) { "error" } else { "Error" };
             // Use a single write so that the line is not interleaved with output from other
             // processes. If the write fails, there is nowhere left to report the error.
             let _ = err.write_all(format!("{prefix}: {error}\n").as_bytes());
@@ -55,104 +66,80 @@ pub fn run(binary_name: &str, args: &[String]) -> u8 {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Plugin {
-    Workspace,
-    Create,
-    Kcp,
-}
-
-fn plugin(binary_name: &str) -> Option<Plugin> {
+fn plugin(binary_name: &str) -> Option<EntryPoint> {
     match binary_name.rsplit('/').next().unwrap_or(binary_name) {
-        "kubectl-ws" | "kubectl-workspace" | "kubectl-workspaces" => Some(Plugin::Workspace),
-        "kubectl-create_workspace" | "kubectl-create-workspace" => Some(Plugin::Create),
-        "kubectl-kcp" => Some(Plugin::Kcp),
+        "kubectl-ws" | "kubectl-workspace" | "kubectl-workspaces" => Some(EntryPoint::Workspace),
+        "kubectl-create_workspace" | "kubectl-create-workspace" => Some(EntryPoint::Create),
+        "kubectl-kcp" => Some(EntryPoint::Kcp),
         _ => None,
     }
 }
 
 fn execute(binary_name: &str, args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    match plugin(binary_name) {
-        Some(Plugin::Workspace) => run_workspace(EntryPoint::Workspace, args, streams),
-        Some(Plugin::Create) => run_workspace(EntryPoint::Create, args, streams),
-        Some(Plugin::Kcp) => run_kcp(args, streams),
-        None => anyhow::bail!("{binary_name} is not the name of a plugin"),
-    }
-}
-
-fn run_kcp(args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    match args.split_first() {
-        Some((word, rest)) if ["workspace", "workspaces", "ws"].contains(&word.as_str()) => {
-            run_workspace(EntryPoint::Workspace, rest, streams)
+    let (entry, args) = match (plugin(binary_name), args) {
+        (Some(EntryPoint::Kcp), [word, rest @ ..])
+            if commands::group_member("kcp", word) == Some(Command::Use) =>
+        {
+            (EntryPoint::Workspace, rest)
         }
-        Some((word, _)) if KCP_UNAVAILABLE.contains(&word.as_str()) => {
-            anyhow::bail!("kubectl kcp {word} is not available in this version")
-        }
-        Some((word, _)) if word == "--version" => {
-            Ok(writeln!(streams.out, "kcp version {}", version())?)
-        }
-        Some((word, _)) if !word.starts_with('-') && word != "help" => {
-            anyhow::bail!("unknown command {word:?} for \"kcp\"")
-        }
-        _ => Ok(writeln!(
-            streams.out,
-            "kubectl plugin for kcp\n\nUsage:\n  kubectl kcp workspace ...   see \"kubectl kcp workspace --help\"\n\n\
-             Not available in this version: {}",
-            KCP_UNAVAILABLE.join(", ")
-        )?),
-    }
-}
-
-fn run_workspace(
-    entry: EntryPoint,
-    args: &[String],
-    streams: &mut Streams<'_>,
-) -> anyhow::Result<()> {
+        (Some(entry), _) => (entry, args),
+        (None, _) => anyhow::bail!("{binary_name} is not the name of a plugin"),
+    };
     // cobra prints the deprecation notice before it parses the flags.
     if entry == EntryPoint::Workspace && flags::find_subcommand(args) == Some(Command::Create) {
         writeln!(streams.err, "{CREATE_DEPRECATED}")?;
     }
     let invocation = flags::parse(entry, args)?;
     let argument = invocation.args.first().map_or("", String::as_str);
-    let interactive = matches!(invocation.command, Command::Use | Command::Tree)
-        && invocation.flags.is_enabled("interactive");
-    anyhow::ensure!(
-        !interactive,
-        "the interactive workspace browser (-i) is not available in this version"
-    );
+    let flags = &invocation.flags;
+    let short = flags.is_enabled("short");
+    let open = || session::open(flags);
     match invocation.command {
-        Command::Use => enter::run(
-            &session::open(&invocation.flags)?,
-            argument,
-            invocation.flags.is_enabled("short"),
-            streams,
-        ),
-        Command::Current => {
-            let session = session::open(&invocation.flags)?;
-            enter::print_current(
-                streams.out,
-                &session.server,
-                invocation.flags.is_enabled("short"),
-                None,
-            )
+        Command::Use | Command::Tree if flags.is_enabled("interactive") => {
+            anyhow::ensure!(argument.is_empty(), "interactive mode does not accept arguments");
+            browser::run(&open()?, streams)
         }
-        Command::Create => create::run(&session::open(&invocation.flags)?, argument, streams),
-        Command::CreateContext => {
-            let options = context::Options {
-                name: argument,
-                overwrite: invocation.flags.is_enabled("overwrite"),
-                keep_current: false,
-                server: None,
-            };
-            context::run(&session::load(&invocation.flags)?, &options, streams)
+        Command::Use => {
+            anyhow::ensure!(
+                flags.text("workspace").is_none() || enter::is_relative(argument),
+                "--workspace can only be combined with a relative path"
+            );
+            enter::run(&open()?, argument, short, streams)
         }
-        Command::Tree => tree::run(&session::open(&invocation.flags)?, streams),
-        Command::Help => Ok(streams.out.write_all(flags::help(entry).as_bytes())?),
+        Command::Current => enter::print_current(streams.out, &open()?.server, short, None),
+        Command::Create => create::run(&open()?, argument, streams),
+        Command::CreateContext => create_context(flags, argument, streams),
+        Command::Tree => tree::run(&open()?, streams),
+        Command::Bind => bind::run(&open()?, argument, streams),
+        Command::GetClaims => claims::print(&open()?, argument, streams),
+        Command::AcceptClaim => claims::decide(&open()?, argument, State::Accepted, streams),
+        Command::RejectClaim => claims::decide(&open()?, argument, State::Rejected, streams),
+        Command::Snapshot => snapshot::run(flags, streams),
+        Command::Quickstart => quickstart::run(&open()?, streams),
+        Command::Help | Command::Group(_) => {
+            Ok(streams.out.write_all(help::text(entry).as_bytes())?)
+        }
         Command::Version => {
-            let name = if entry == EntryPoint::Create { "create" } else { "workspace" };
+            let name = match entry {
+                EntryPoint::Workspace => "workspace",
+                EntryPoint::Create => "create",
+                EntryPoint::Kcp => "kcp",
+            };
             Ok(writeln!(streams.out, "{name} version {}", version())?)
         }
     }
+}
+
+fn create_context(flags: &Flags, name: &str, streams: &mut Streams<'_>) -> anyhow::Result<()> {
+    let target = flags.text("workspace").map(|_| session::open(flags)?.current()).transpose()?;
+    let server = target.as_ref().map(ToString::to_string);
+    let options = context::Options {
+        name: target.as_ref().filter(|_| name.is_empty()).map_or(name, |url| url.path().as_str()),
+        overwrite: flags.is_enabled("overwrite"),
+        keep_current: false,
+        server: server.as_deref(),
+    };
+    context::run(&session::load(flags)?, &options, streams)
 }
 
 fn version() -> String {

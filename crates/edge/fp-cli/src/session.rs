@@ -1,6 +1,7 @@
 //! The state that all commands share (kubeconfig, server URL and client), and the Workspace fields
 //! that the plugins read.
 
+use std::collections::BTreeMap;
 use std::env;
 use std::path::Path;
 
@@ -80,6 +81,8 @@ pub struct Workspace {
 #[serde(rename_all = "camelCase")]
 pub struct Metadata {
     pub name: String,
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
     pub deletion_timestamp: Option<String>,
 }
 
@@ -87,21 +90,22 @@ pub struct Metadata {
 #[serde(default)]
 pub struct WorkspaceSpec {
     #[serde(rename = "type")]
-    pub kind: Option<TypeReference>,
+    pub kind: Option<Reference>,
     #[serde(rename = "URL")]
     pub url: String,
+    pub cluster: String,
     pub mount: Option<serde::de::IgnoredAny>,
 }
 
-/// A reference to a WorkspaceType.
+/// A reference to a WorkspaceType or an APIExport.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
-pub struct TypeReference {
+pub struct Reference {
     pub path: String,
     pub name: String,
 }
 
-impl TypeReference {
+impl Reference {
     /// Returns `path:name`, or just the name if there is no path.
     pub fn qualified_name(&self) -> String {
         if self.path.is_empty() {
@@ -116,6 +120,26 @@ impl TypeReference {
 #[serde(default)]
 pub struct PhaseStatus {
     pub phase: String,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: String,
+    reason: String,
+    message: String,
+}
+
+impl PhaseStatus {
+    /// Formats the phase, followed by a line for each condition that is not true.
+    pub fn describe(&self) -> String {
+        let failing = self.conditions.iter().filter(|c| c.status != "True");
+        let lines = failing.map(|c| format!("\n  {}: {}: {}", c.kind, c.reason, c.message));
+        format!("(phase {:?}){}", self.phase, lines.collect::<String>())
+    }
 }
 
 impl Workspace {
@@ -124,7 +148,7 @@ impl Workspace {
     }
 
     pub fn type_name(&self) -> String {
-        self.spec.kind.as_ref().map(TypeReference::qualified_name).unwrap_or_default()
+        self.spec.kind.as_ref().map(Reference::qualified_name).unwrap_or_default()
     }
 }
 

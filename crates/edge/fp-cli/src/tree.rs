@@ -1,12 +1,14 @@
 //! `kubectl ws tree`: prints the workspaces below the current one as a tree.
 //!
-//! [`fetch_tree`] queries the server. [`draw`] and [`align`] are pure.
+//! [`fetch_tree`] queries the server. [`draw`] is pure.
 
 use anyhow::{Context as _, ensure};
 use fp_base::ClusterPath;
 use serde::Deserialize;
 
 use crate::client::{Client, Error, Resource};
+use crate::columns::align;
+use crate::flags::Flags;
 use crate::path::WorkspaceUrl;
 use crate::session::{List, PhaseStatus, Session, WORKSPACES, Workspace};
 use crate::streams::Streams;
@@ -26,15 +28,20 @@ struct Node {
 }
 
 #[derive(Clone, Copy)]
-struct Style {
-    full: bool,
+pub struct Style {
+    pub full: bool,
     wide: bool,
+}
+
+impl Style {
+    pub fn from_flags(flags: &Flags) -> Self {
+        Self { full: flags.is_enabled("full"), wide: flags.is_enabled("wide") }
+    }
 }
 
 /// Prints the tree of the current workspace.
 pub fn run(session: &Session<'_>, streams: &mut Streams<'_>) -> anyhow::Result<()> {
-    let style =
-        Style { full: session.flags.is_enabled("full"), wide: session.flags.is_enabled("wide") };
+    let style = Style::from_flags(session.flags);
     let Some(url) = WorkspaceUrl::parse(&session.server) else {
         let server = &session.server;
         return Ok(writeln!(
@@ -57,7 +64,7 @@ pub fn run(session: &Session<'_>, streams: &mut Streams<'_>) -> anyhow::Result<(
     )?;
     let drawn = draw(&root);
     if style.wide {
-        streams.out.write_all(align(&drawn).as_bytes())?;
+        streams.out.write_all(align(&drawn, COLUMN_GAP).as_bytes())?;
     } else {
         writeln!(streams.out, "{drawn}")?;
     }
@@ -109,7 +116,8 @@ fn fetch_tree(
     Ok(Node { label: label_text, children })
 }
 
-fn label(
+/// Returns the name of a workspace, followed by its phases with `--wide`.
+pub fn label(
     client: &Client,
     path: &ClusterPath,
     name: &str,
@@ -144,36 +152,6 @@ fn draw_children(out: &mut String, indent: &str, nodes: &[Node]) {
         let child_indent = format!("{indent}{}", if last { "    " } else { "│   " });
         draw_children(out, &child_indent, &node.children);
     }
-}
-
-/// Turns tabs into aligned columns. As in Go's text/tabwriter, a column ends at the first line that
-/// lacks it.
-fn align(text: &str) -> String {
-    let rows: Vec<Vec<&str>> = text.lines().map(|line| line.split('\t').collect()).collect();
-    let mut out = String::with_capacity(text.len() * 2);
-    let mut start = 0;
-    while start < rows.len() {
-        let n_columns = rows[start].len();
-        let end = rows[start..]
-            .iter()
-            .position(|r| r.len() != n_columns)
-            .map_or(rows.len(), |n| start + n);
-        let widths: Vec<usize> = (0..n_columns)
-            .map(|c| {
-                rows[start..end].iter().map(|r| r[c].chars().count()).max().unwrap_or(0)
-                    + COLUMN_GAP
-            })
-            .collect();
-        for row in &rows[start..end] {
-            for (cell, width) in row.iter().zip(&widths).take(n_columns - 1) {
-                out.push_str(&format!("{cell:<width$}"));
-            }
-            out.push_str(row[n_columns - 1]);
-            out.push('\n');
-        }
-        start = end;
-    }
-    out
 }
 
 #[cfg(test)]
@@ -225,6 +203,6 @@ mod tests {
                 ├── m [m]
                 └── beta  ws=Ready  lc=Ready
         "#]]
-        .assert_eq(&align(&draw(&tree)));
+        .assert_eq(&align(&draw(&tree), COLUMN_GAP));
     }
 }

@@ -1,7 +1,8 @@
 //! Tests for resolving addresses and credentials from a kubeconfig.
 
 use super::*;
-use crate::flags::{self, EntryPoint as Plugin};
+use crate::commands::EntryPoint as Plugin;
+use crate::flags;
 use expect_test::{Expect, expect};
 
 const CONFIG: &str = r#"

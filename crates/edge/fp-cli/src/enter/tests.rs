@@ -72,7 +72,7 @@ fn tracks_current_and_previous_context() {
 
 #[test]
 fn prints_current_workspace() {
-    let kind = TypeReference { path: "root".to_owned(), name: "universal".to_owned() };
+    let kind = Reference { path: "root".to_owned(), name: "universal".to_owned() };
     for (server, short, kind, expected) in [
         ("https://h/clusters/root:a", false, None, "Current workspace is 'root:a'.\n"),
         (
