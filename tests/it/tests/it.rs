@@ -27,6 +27,7 @@ mod it {
     mod observability;
     mod outbound;
     mod paths;
+    mod plugins;
     mod postgres;
     mod real;
     mod roll;
