@@ -29,6 +29,7 @@ mod it {
     mod paths;
     mod plugins;
     mod postgres;
+    mod providers;
     mod real;
     mod roll;
     mod shared_file;

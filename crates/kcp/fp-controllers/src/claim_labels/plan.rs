@@ -83,3 +83,31 @@ fn not_applied(table: &TableId, unfinished: &Unfinished) -> Condition {
     let message = format!("Permission claims have not been fully applied: {detail}");
     Condition::new_false(PERMISSION_CLAIMS_APPLIED, reason, severity, message)
 }
+
+#[cfg(test)]
+mod tests {
+    use fp_base::{Gr, Segment};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_claim_is_applied_once_its_objects_are_labelled() {
+        let accepted = |resource| json!({"resource": resource, "state": "Accepted"});
+        let binding = json!({
+            "spec": {"permissionClaims": [accepted("secrets"), accepted("configmaps")]},
+            "status": {"apiExportClusterName": "root", "exportPermissionClaims": [{"resource": "secrets"}]},
+        });
+        for (unfinished, reason, applied) in [
+            (None, "", json!([{"resource": "secrets"}])),
+            (Some(Unfinished::InProgress), "InProgress", Value::Null),
+            (Some(Unfinished::Failed("too large".into())), "InternalError", Value::Null),
+        ] {
+            let table = TableId { gr: Gr::new("", "secrets"), segment: Segment::Builtin };
+            let progress = Progress::from_iter(unfinished.map(|state| (table, state)));
+            let new = with_status(binding.as_object().unwrap(), &progress, "").unwrap();
+            assert_eq!(conditions::list(&new)[0].reason, reason);
+            assert_eq!(new["status"]["appliedPermissionClaims"], applied);
+        }
+    }
+}

@@ -151,11 +151,12 @@ impl Fixture {
         let mut new = new.map(object);
         let name = new.as_ref().or(old.as_ref()).map_or("", |o| o.name()).to_owned();
         let namespace = new.as_ref().or(old.as_ref()).map_or("", |o| o.namespace()).to_owned();
+        let is_v1alpha1 = new.as_ref().is_some_and(|o| o.api_version() == "apis.kcp.io/v1alpha1");
         let attributes = Attributes {
             user,
             cluster: &cluster_name,
             info: &info,
-            version: "v1alpha2",
+            version: if is_v1alpha1 { "v1alpha1" } else { "v1alpha2" },
             sub: Subresource::Main,
             operation,
             namespace: &namespace,
@@ -674,4 +675,78 @@ async fn trusted_metadata() {
     changed["metadata"]["annotations"][names::WORKSPACE_CLUSTER] = "root".into();
     let updated = fixture.update(&alice(), "c-acme", WORKSPACES, &created, changed).await.unwrap();
     assert_eq!(updated["metadata"]["annotations"].get(names::WORKSPACE_CLUSTER), None);
+}
+
+/// Applies each merge patch to `old`, and checks that the update is rejected with the message.
+async fn check_updates(gr: &str, old: Value, cases: Value) {
+    let fixture = Fixture::new();
+    for (want, patch) in cases.as_object().unwrap() {
+        let new = fp_object::patch::merge_patch(object(old.clone()), patch.to_string().as_bytes())
+            .unwrap()
+            .object;
+        let got = fixture.update(&bob(), "c-team", gr, &old, new.into()).await;
+        assert!(got.as_ref().is_err_and(|message| message.contains(want)), "{want}: {got:?}");
+    }
+}
+
+#[tokio::test]
+async fn invalid_updates_of_bindings_and_exports() {
+    use crate::conversion::{PERMISSION_CLAIMS, RESOURCE_SCHEMAS};
+
+    let claims = |list: Value| json!({"spec": {"permissionClaims": list}});
+    let with_all =
+        |key: &str, value: Value| claims(json!([{"selector": {"matchAll": true, key: value}}]));
+    let annotated = |key: &str, text: &str| json!({"apiVersion": "apis.kcp.io/v1alpha1", "metadata": {"annotations": {key: text}}});
+    let old = json!({
+        "metadata": {"name": "b"}, "status": {"phase": "Bound"},
+        "spec": {"reference": {"export": {"name": "e"}}},
+    });
+    let cases = json!({
+        "spec.reference.export: Required value": {"spec": {"reference": null}},
+        "export.name: Required value": {"spec": {"reference": {"export": {"name": ""}}}},
+        "unable to update APIBinding: no permission": {"metadata": {"labels": {names::EXPORT_LABEL: "x"}}},
+        "cannot transition from \"Bound\"": {"status": null},
+        "matchLabels cannot be used with matchAll": with_all("matchLabels", json!({"a": "b"})),
+        "matchExpressions cannot be used with matchAll": with_all("matchExpressions", json!([{}])),
+        "must not be larger than 32768 bytes": with_all("padding", "x".repeat(40_000).into()),
+        "failed to decode overhanging permission claims": annotated(PERMISSION_CLAIMS, "{"),
+        "do not match permission claims defined in spec": annotated(PERMISSION_CLAIMS, "[{}]"),
+    });
+    check_updates("apibindings.apis.kcp.io", old, cases).await;
+    let cases = json!({
+        "failed to decode overhanging resource schemas": annotated(RESOURCE_SCHEMAS, "{"),
+        "duplicate resource schema": annotated(RESOURCE_SCHEMAS, r#"[{"schema":"a"},{"schema":"a"}]"#),
+        "must have at most 2000 items": {"spec": {"resources": vec![json!({}); 2001]}},
+    });
+    check_updates("apiexports.apis.kcp.io", json!({"metadata": {"name": "e"}}), cases).await;
+}
+
+#[tokio::test]
+async fn invalid_updates_of_logical_clusters() {
+    let old = json!({"metadata": {"name": "cluster"}, "status": {"phase": "Initializing"}});
+    let cases = json!({
+        "field is immutable": {"spec": {"createdBy": {"username": "bob"}}},
+        "spec.initializers is immutable": {"spec": {"initializers": ["a:b"]}},
+        "status.terminators must not grow": {"status": {"terminators": ["a:b"]}},
+        "can only be marked inactive in phase": {"metadata": {"annotations": {names::INACTIVE: "true"}}},
+    });
+    check_updates("logicalclusters.core.kcp.io", old, cases).await;
+}
+
+#[tokio::test]
+async fn accepted_claims_are_limited_per_workspace() {
+    let fixture = Fixture::new();
+    let claim = json!({"resource": "secrets", "state": "Accepted", "selector": {"matchAll": true}});
+    let binding = |name: &str, n: usize| {
+        json!({
+            "apiVersion": "apis.kcp.io/v1alpha2", "kind": "APIBinding",
+            "metadata": {"name": name, "labels": {names::EXPORT_LABEL: name}},
+            "spec": {"reference": {"export": {"name": name}}, "permissionClaims": vec![&claim; n]},
+        })
+    };
+    fixture.put("c-team", "customresources", binding("old", 999));
+    let gr = "apibindings.apis.kcp.io";
+    fixture.create(&alice(), "c-team", gr, binding("new", 1)).await.unwrap();
+    let message = fixture.create(&alice(), "c-team", gr, binding("new", 2)).await.unwrap_err();
+    assert!(message.ends_with("a workspace can accept at most 1000 claims"), "{message}");
 }

@@ -59,7 +59,12 @@ fn impersonation_cannot_escalate_privileges() {
         r#"{"user":"x","groups":["system:masters"]}"#,
     );
     let someone = ("Impersonate-User", "someone");
+    let unscoped = (warrant.0, r#"{"user":"kcp-admin"}"#);
+    let elsewhere =
+        (warrant.0, r#"{"user":"x","extra":{"authentication.kcp.io/scopes":["cluster:other"]}}"#);
     for (what, headers) in [
+        ("a warrant without a scope", vec![someone, unscoped]),
+        ("a warrant for another cluster", vec![someone, elsewhere]),
         ("masters", vec![someone, ("Impersonate-Group", "system:masters")]),
         (
             "masters among others",

@@ -198,3 +198,36 @@ fn locks_without_a_holder_are_released() {
         "update main logicalclusters root|cluster\nupdate status apibindings root|lamps\nBound",
     );
 }
+
+#[test]
+fn reports_why_it_cannot_start_binding() {
+    let (cluster, empty, valid, fixture) =
+        (ClusterName::root(), Object::new(), binding(), fixture(None));
+    let export = fixture.export.as_ref().unwrap();
+    for (object, export, logical_cluster, want) in [
+        (&empty, export, Some(&empty), "APIExportInvalidReference"),
+        (&valid, &empty, Some(&empty), "MissingIdentityHash"),
+        (&valid, export, None, "LogicalClusterNotFound"),
+        (&valid, export, Some(&empty), "APIResourceSchemaInvalid"),
+    ] {
+        let binding = Binding {
+            object,
+            export: Some((&cluster, export)),
+            exported: &fixture.exported,
+            others: &fixture.others,
+            stranded: None,
+        };
+        let plan = plan(&ApiBindingSnapshot {
+            cluster: &cluster,
+            logical_cluster,
+            bindings: &[binding],
+            rejected_crds: &[("s1".into(), "too large".into())].into(),
+            crds: &HashSet::new(),
+            now: "",
+        });
+        let Some(Action::Update { object, .. }) = plan.stages.concat().pop() else {
+            panic!("no update for {want}")
+        };
+        assert!(conditions::list(&object).iter().any(|c| c.reason == want), "{want}: {object:?}");
+    }
+}

@@ -1,0 +1,8 @@
+//! Tests what API providers and their consumers see.
+
+mod bindings;
+mod claims;
+mod exported;
+mod fixture;
+mod identities;
+mod revocation;
