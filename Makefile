@@ -148,6 +148,7 @@ tools: need-go need-caddy need-promtool etcd
 	cd tests/tools/kubectl && $(GO) build -o $(TOOLS)/kubectl .
 	cd tests/tools/clientgo && $(GO) build -o $(TOOLS)/clientgo .
 	cd tests/tools/rollclient && $(GO) build -o $(TOOLS)/rollclient .
+	cd tests/tools/provider && $(GO) build -o $(TOOLS)/provider .
 	cd tests/tools/collector && $(GO) build -o $(TOOLS)/collector .
 	$(GO) build -o $(TOOLS)/pprof cmd/pprof
 	cd tests/tools/etcdctl && $(GO) build -o $(TOOLS)/etcdctl .

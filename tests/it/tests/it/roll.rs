@@ -3,7 +3,7 @@
 //! anything.
 
 mod failures;
-mod fixture;
+pub(super) mod fixture;
 mod interrupted;
 mod kcp;
 mod outage;
