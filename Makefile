@@ -10,7 +10,7 @@ ARGS ?= --bind-address=127.0.0.1
 # Uses the same features as the unit tests, so that Cargo does not rebuild most crates.
 IT := --workspace --test it
 
-.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale fairness writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
+.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale fairness providers writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
 
 ## run: build and start the server, with its files in .kcp; ARGS holds the flags for `ferroplane start`
 run: build
@@ -71,6 +71,10 @@ scale: need tools build
 ## fairness: measure the latency of 50 quiet tenants while another tenant floods the server
 fairness: need-go build
 	cd tests/tools/fairload && $(GO) run . $(CARGO_TARGET_DIR)/release/ferroplane
+
+## providers: measure bindings, permission claims and the APIExport virtual workspace; with KCP_BIN, compare with Go kcp
+providers: need-go build
+	cd tests/tools/providerload && $(GO) run . $(LOAD_ARGS) $$KCP_BIN $(CARGO_TARGET_DIR)/release/ferroplane
 
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls

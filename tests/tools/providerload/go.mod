@@ -1,0 +1,3 @@
+module ferroplane.dev/providerload
+
+go 1.26
