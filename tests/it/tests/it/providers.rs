@@ -2,6 +2,7 @@
 
 mod bindings;
 mod claims;
+mod controller;
 mod exported;
 mod fixture;
 mod identities;

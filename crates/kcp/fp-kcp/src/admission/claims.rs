@@ -5,7 +5,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use fp_admission::{Attributes, Plugin};
 use fp_object::field::FieldError;
-use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value, json};
 

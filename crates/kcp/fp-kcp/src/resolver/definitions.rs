@@ -97,9 +97,9 @@ impl Definition {
     }
 }
 
-/// Removes the rule that makes the selector of a binding's claim immutable. Consumers narrow their
-/// claims in place, and kcp lets them although its CRD has this rule.
-fn allow_selector_changes(crd: &mut Object) {
+/// Stops enforcing the rule that makes the selector of a binding's claim immutable. Consumers
+/// narrow their claims in place, and kcp lets them although it publishes this rule.
+fn allow_selector_changes(info: &mut ResourceInfo, mut crd: Object) {
     let versions = crd.map_mut(&["spec"]).get_mut("versions").and_then(Value::as_array_mut);
     for version in versions.into_iter().flatten() {
         for list in
@@ -111,6 +111,10 @@ fn allow_selector_changes(crd: &mut Object) {
                 selector.remove("x-kubernetes-validations");
             }
         }
+    }
+    let Ok(relaxed) = from_crd(&crd, info.segment.clone(), info.origin.clone()) else { return };
+    for (version, relaxed) in info.versions.iter_mut().zip(relaxed.versions) {
+        version.schema = relaxed.schema;
     }
 }
 
@@ -187,9 +191,7 @@ impl Definition {
             // The CRDs of a terminating binding are treated as terminating too.
             crd.set_meta("deletionTimestamp", "");
         }
-        if matches!(origin, Origin::System { .. }) && crd.name() == "apibindings.apis.kcp.io" {
-            allow_selector_changes(&mut crd);
-        }
+
         let mut info = match from_crd(&crd, origin.segment(), origin.to_resource_origin()) {
             Ok(info) => info,
             Err(error) => {
@@ -205,6 +207,9 @@ impl Definition {
         if matches!(origin, Origin::System { .. }) && &*info.gr.group == group::APIS {
             info.convert =
                 crate::conversion::for_resource(&info.gr.resource).map(Converter::Function);
+            if crate::claims::is_bindings(&info.gr) {
+                allow_selector_changes(&mut info, crd);
+            }
         }
         Some(info)
     }

@@ -145,11 +145,12 @@ fn a_slice_of_a_generated_partition_follows_the_bindings() {
 
     f.admin("PATCH", provider, &set, json!({"spec": {"dimensions": ["unknown"]}}));
     f.await_condition(provider, &slice, "PartitionValid", "PartitionInvalidReference");
+    let no_values = json!({"key": "name", "operator": "In"});
     f.admin(
         "PATCH",
         provider,
         &set,
-        json!({"spec": {"shardSelector": {"matchLabels": {"%": ""}}}}),
+        json!({"spec": {"shardSelector": {"matchExpressions": [no_values]}}}),
     );
     f.await_condition(provider, &set, "PartitionSetValid", "InvalidSelector");
     f.await_condition(provider, &set, "PartitionsReady", "ErrorGeneratingPartitions");
