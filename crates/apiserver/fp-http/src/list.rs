@@ -35,9 +35,9 @@ pub async fn respond(
     include: Include,
     reservation: &MemoryReservation,
 ) -> Result<Response<Body>, Status> {
-    let List { info, version, meta, mut items } = list;
+    let List { info, version, meta, mut items, has_typed_items } = list;
     let format = negotiated.format;
-    let encoder = Encoder { info, version, meta, negotiated, include };
+    let encoder = Encoder { info, version, meta, negotiated, include, has_typed_items };
     let max =
         if format == Format::Protobuf { BUFFERED_PROTOBUF_BYTES_MAX } else { BUFFERED_BYTES_MAX };
     if let Some(bytes) = items.remaining_bytes_up_to(max) {
@@ -131,6 +131,7 @@ struct Encoder {
     info: Arc<ResourceInfo>,
     version: Arc<str>,
     meta: ListMeta,
+    has_typed_items: bool,
     negotiated: NegotiatedMedia,
     include: Include,
 }
@@ -270,7 +271,7 @@ impl Encoder {
             return out.extend(encode::partial_json(view, self.negotiated.meta_version()));
         }
         let object = encode::view_json(view);
-        if !self.info.is_builtin() {
+        if self.has_typed_items {
             return out.extend_from_slice(&object);
         }
         if let Some(chunks) = json::without_type_meta(&object) {
@@ -284,8 +285,7 @@ impl Encoder {
             return Value::Object(encode::partial_object(view, self.negotiated.meta_version()));
         }
         let mut object: Object = (*encode::view_object(view)).clone();
-        if self.info.is_builtin() {
-            // Go omits apiVersion and kind from the items of built-in lists.
+        if !self.has_typed_items {
             object.remove("apiVersion");
             object.remove("kind");
         }

@@ -14,6 +14,7 @@ use fp_object::meta::Meta;
 use fp_object::selector::LabelSelector;
 use fp_object::{Object, Value};
 use fp_schema::ResourceInfo;
+use serde::Deserialize;
 
 use crate::api::PermissionClaim;
 use crate::names::{CLAIM_LABEL_PREFIX, EXPORT_LABEL, group};
@@ -94,6 +95,20 @@ pub fn written(attributes: &Attributes<'_>, object: Option<&Object>) -> Value {
         let _ = convert(object.to_mut(), "v1alpha1", "v1alpha2");
     }
     object.and_then(|object| object.at(&["spec", "permissionClaims"]).cloned()).unwrap_or_default()
+}
+
+/// Sets a list of claims in a binding, unless it already has the same claims. Go kcp omits empty
+/// fields that our defaulting adds, and that difference must not cause a write.
+pub fn set_list(binding: &mut Object, [parent, field]: [&str; 2], list: Vec<Value>) {
+    let parse = |claim| PermissionClaim::deserialize(claim).ok();
+    let old = binding.at(&[parent, field]).and_then(Value::as_array);
+    if old.into_iter().flatten().map(parse).eq(list.iter().map(parse)) {
+        return;
+    }
+    binding.remove_at(&[parent, field]);
+    if !list.is_empty() {
+        binding.map_mut(&[parent]).insert(field.into(), list.into());
+    }
 }
 
 /// Compiles the selector of a binding's claim.

@@ -4,6 +4,8 @@
 //! version cannot represent are stored in annotations, and restored when the object is converted
 //! back.
 
+use std::collections::HashMap;
+
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::resource::ConvertFn;
@@ -230,9 +232,31 @@ fn filter_claims(claims: &[Value], predicate: impl Fn(&Value) -> bool) -> Vec<Va
 /// Stores data that the target version cannot represent in an annotation.
 fn save_in_annotation(object: &mut Object, annotation: &str, list: &[Value]) {
     if !list.is_empty() {
-        let text = serde_json::to_string(list).expect("JSON values are serializable");
+        let text = match annotation {
+            RESOURCE_SCHEMAS => fp_object::json::to_string(&list),
+            _ => format!("[{}]", list.iter().map(encode_claim).collect::<Vec<_>>().join(",")),
+        };
         object.set_annotation(annotation, &text);
     }
+}
+
+/// Encodes a claim with Go's field order and without empty strings.
+fn encode_claim(claim: &Value) -> String {
+    const FIELDS: [&str; 9] = [
+        "group",
+        "resource",
+        "all",
+        "resourceSelector",
+        "verbs",
+        "identityHash",
+        "defaultSelector",
+        "selector",
+        "state",
+    ];
+    let encode = |field: &&str| {
+        Some(format!("{field:?}:{}", claim.get(field).filter(|value| *value != "")?))
+    };
+    format!("{{{}}}", FIELDS.iter().filter_map(encode).collect::<Vec<_>>().join(","))
 }
 
 /// Removes an annotation and parses it. `description` is used in the error message.
@@ -257,8 +281,10 @@ fn restore(
     claims: &mut [Value],
     fields: &[&str],
 ) -> Result<(), String> {
-    for saved in take_annotation(object, annotation, "claims")?.unwrap_or_default() {
-        for claim in claims.iter_mut().filter(|c| same_resource(c, &saved)) {
+    let saved = take_annotation(object, annotation, "claims")?.unwrap_or_default();
+    let saved: HashMap<_, _> = saved.iter().map(|claim| (claim_key(claim), claim)).collect();
+    for claim in claims {
+        if let Some(saved) = saved.get(&claim_key(claim)) {
             for field in fields {
                 match (claim.as_object_mut(), saved.get(field)) {
                     (Some(claim), Some(value)) => claim.insert((*field).into(), value.clone()),
@@ -271,12 +297,9 @@ fn restore(
     Ok(())
 }
 
-/// Returns whether two claims have the same group, resource and identity. A missing field counts as
-/// empty.
-pub fn same_resource(a: &Value, b: &Value) -> bool {
-    let text =
-        |v: &'_ Value, key: &str| v.get(key).and_then(Value::as_str).unwrap_or("").to_owned();
-    ["group", "resource", "identityHash"].iter().all(|key| text(a, key) == text(b, key))
+/// Returns a claim's group, resource and identity. A missing field counts as empty.
+pub fn claim_key(claim: &Value) -> [String; 3] {
+    ["group", "resource", "identityHash"].map(|key| claim[key].as_str().unwrap_or("").to_owned())
 }
 
 fn take_list(object: &mut Object, path: &[&str]) -> Option<Vec<Value>> {

@@ -414,7 +414,6 @@ fn lists_unimplemented_features() {
     }
     expect![[r#"
         resourcequotas: Resource quota
-        tokenreviews.authentication.k8s.io: Token review
         certificatesigningrequests.certificates.k8s.io: Certificate signing
         mutatingadmissionpolicies.admissionregistration.k8s.io: Policy admission
         mutatingadmissionpolicybindings.admissionregistration.k8s.io: Policy admission

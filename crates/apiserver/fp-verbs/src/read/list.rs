@@ -43,6 +43,9 @@ pub struct List {
     pub version: Arc<str>,
     pub meta: ListMeta,
     pub items: Items,
+    /// Whether items include `apiVersion` and `kind`. Go omits them from built-in lists, except in
+    /// virtual workspaces.
+    pub has_typed_items: bool,
 }
 
 impl List {
@@ -55,7 +58,14 @@ impl List {
     ) -> Self {
         let backend = resolved.surface.backend.clone();
         let items = Items { source, n_read: 0, backend, revision };
-        Self { info: resolved.info.clone(), version: resolved.version.name.clone(), meta, items }
+        let has_typed_items = !resolved.info.is_builtin() || resolved.surface.resolver.is_virtual();
+        Self {
+            info: resolved.info.clone(),
+            version: resolved.version.name.clone(),
+            meta,
+            items,
+            has_typed_items,
+        }
     }
 }
 

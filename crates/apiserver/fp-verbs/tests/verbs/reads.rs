@@ -131,7 +131,7 @@ async fn reviews() {
             201 {"apiVersion":"authorization.k8s.io/v1","kind":"LocalSubjectAccessReview","metadata":{"namespace":"default"},"spec":{"resourceAttributes":{"namespace":"default","resource":"configmaps","verb":"get"},"user":"bob"},"status":{"allowed":true,"reason":"access granted"}}
             201 {"apiVersion":"authorization.k8s.io/v1","kind":"SelfSubjectRulesReview","metadata":{},"spec":{},"status":{"incomplete":false,"nonResourceRules":[{"nonResourceURLs":["*"],"verbs":["get","list","watch"]}],"resourceRules":[{"apiGroups":["*"],"resources":["*"],"verbs":["get","list","watch"]}]}}
             201 {"apiVersion":"authentication.k8s.io/v1","kind":"SelfSubjectReview","metadata":{"creationTimestamp":"T"},"status":{"userInfo":{"groups":["system:masters"],"username":"alice"}}}
-            501 NotImplemented Token review is not served by this version of Ferroplane
+            201 {"apiVersion":"authentication.k8s.io/v1","kind":"TokenReview","metadata":{},"spec":{"token":"x"},"status":{"error":"invalid bearer token","user":{}}}
             501 NotImplemented serviceaccounts/token is not served by this version of Ferroplane"#]],
     )
     .await;

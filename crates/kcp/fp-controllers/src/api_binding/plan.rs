@@ -162,13 +162,12 @@ impl BindingPlanner<'_, '_> {
     /// Copies the export's claims and extra annotations to the binding, and checks its own claims.
     fn copy_from_export(&mut self, export: &Object, own_claims: &[api::PermissionClaim]) {
         let export_spec: ApiExportSpec = api::parse_field(export, "spec");
-        let requested = export.at(&["spec", "permissionClaims"]).cloned();
-        match requested.filter(|_| !export_spec.permission_claims.is_empty()) {
-            Some(list) => {
-                self.new.map_mut(&["status"]).insert("exportPermissionClaims".into(), list)
-            }
-            None => self.new.remove_at(&["status", "exportPermissionClaims"]),
-        };
+        let requested = export.at(&["spec", "permissionClaims"]).and_then(Value::as_array).cloned();
+        fp_kcp::claims::set_list(
+            &mut self.new,
+            ["status", "exportPermissionClaims"],
+            requested.unwrap_or_default(),
+        );
         self.set(claims::validity(own_claims, &export_spec.permission_claims));
         // With accepted claims, the claim labels controller sets this condition.
         if !own_claims.iter().any(api::PermissionClaim::is_accepted) {

@@ -64,11 +64,11 @@ fn with_status(binding: &Object, progress: &Progress, now: &str) -> Option<Objec
         }
     }
     let mut new = binding.clone();
-    new.remove_at(&["status", "appliedPermissionClaims"]);
-    if !applied.is_empty() {
-        new.map_mut(&["status"])
-            .insert("appliedPermissionClaims".into(), applied.into_values().collect());
-    }
+    claims::set_list(
+        &mut new,
+        ["status", "appliedPermissionClaims"],
+        applied.into_values().map(Value::Object).collect(),
+    );
     conditions::set(&mut new, now, condition);
     Some(new)
 }

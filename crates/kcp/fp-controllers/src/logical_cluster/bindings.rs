@@ -4,14 +4,14 @@
 use fp_base::ClusterName;
 use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
 use fp_kcp::conditions::{self, Condition};
-use fp_kcp::hash;
 use fp_kcp::names::{self, condition};
+use fp_kcp::{claims, hash};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
 
 use super::snapshot::{DefaultBindings, DesiredBinding, LogicalClusterSnapshot};
-use crate::action::{self, Action, create};
+use crate::action::{self, Action};
 use crate::context::{cluster_scoped, gvr};
 
 /// Appends the necessary binding writes to `writes`. Removes `system:apibindings` from
@@ -142,28 +142,24 @@ fn ensure(
 ) -> Option<Action> {
     let export = binding.object.as_ref()?;
     let name = hash::default_binding_name(cluster, &binding.export.path, &binding.export.export);
-    let mut spec = json!({"reference": {"export": {"path": binding.export.path, "name": binding.export.export}}});
-    let claims: ApiExportSpec = api::parse_field(export, "spec");
-    if !claims.permission_claims.is_empty() {
-        spec["permissionClaims"] = claims.permission_claims.iter().map(accept_claim).collect();
+    let old = defaults.bindings.iter().find(|b| b.name() == name);
+    if old.is_some_and(|old| !binding.maintain || old.is_deleting()) {
+        return None;
     }
+    let mut new = old.cloned().unwrap_or_default();
+    new.set_meta("name", name);
+    let reference = json!({"export": {"path": binding.export.path, "name": binding.export.export}});
+    new.map_mut(&["spec"]).insert("reference".into(), reference);
+    let requested = api::parse_field::<ApiExportSpec>(export, "spec").permission_claims;
+    claims::set_list(
+        &mut new,
+        ["spec", "permissionClaims"],
+        requested.iter().map(accept_claim).collect(),
+    );
     let target = cluster_scoped(cluster, gvr::api_bindings());
-    match defaults.bindings.iter().find(|b| b.name() == name) {
-        None => {
-            let object = json!({
-                "apiVersion": "apis.kcp.io/v1alpha2",
-                "kind": "APIBinding",
-                "metadata": {"name": name},
-                "spec": spec,
-            });
-            Some(create(target, object))
-        }
-        Some(old) if binding.maintain => {
-            let mut new = old.clone();
-            new.insert("spec".into(), spec);
-            action::update(target, old, new)
-        }
-        Some(_) => None,
+    match old {
+        Some(old) => action::update(target, old, new),
+        None => Some(Action::Create { target, object: new }),
     }
 }
 

@@ -1,6 +1,8 @@
 //! Admission for APIBindings. Checks that the caller may bind the export, and records the export in
 //! a label.
 
+use std::collections::HashSet;
+
 use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
 use fp_base::ClusterName;
@@ -161,9 +163,8 @@ pub(super) fn validate_overhanging_claims(object: &Object) -> Option<FieldError>
         return error("failed to decode overhanging permission claims");
     };
     let spec = object.at(&["spec", "permissionClaims"]).and_then(Value::as_array);
-    let is_in_spec =
-        |claim: &Value| spec.into_iter().flatten().any(|c| conversion::same_resource(c, claim));
-    if annotated.iter().all(is_in_spec) {
+    let in_spec: HashSet<_> = spec.into_iter().flatten().map(conversion::claim_key).collect();
+    if annotated.iter().all(|claim| in_spec.contains(&conversion::claim_key(claim))) {
         return None;
     }
     error("permission claims defined in annotation do not match permission claims defined in spec")
