@@ -118,11 +118,12 @@ async fn serve(
     let informer = backend.informer().clone();
     progress.step(&format!("Store read at revision {}", informer.revision()));
 
+    let authenticator = authenticator(options, accounts.as_ref())?;
     let surface = surface::wire(
         backend.clone(),
         informer.clone(),
         &indexes,
-        authenticator(options, accounts.as_ref())?,
+        authenticator.clone(),
         options.allow_paths.clone(),
         address::outbound_networks(options, &urls),
         auditor.clone(),
@@ -133,7 +134,7 @@ async fn serve(
         fairness: options.fairness,
         join_trace: options.tracing_file.is_some().then_some(traces::join),
         profiling: options.profiling,
-        authenticator: surface.token_reviewer.authenticator.clone(),
+        authenticator,
         health: health(&backend, &ready),
         version: version::document(),
         openid: issuer::documents(&service_account_keys, &urls.external_address),
@@ -424,6 +425,7 @@ fn controllers(
             types: types.clone(),
             outlines: Default::default(),
             owners: Default::default(),
+            stale_labels: Default::default(),
             config: config.clone(),
         });
         let _runtime_guard = background.enter();

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use fp_base::ClusterScope;
 use fp_base::url::{self, Route};
-use fp_object::status::Status;
+use fp_object::status::{Reason, Status};
 use fp_verbs::request::Action;
 use fp_verbs::surface::{DeriveSurface, VirtualRequest};
 use fp_verbs::{RequestContext, Surface};
@@ -71,7 +71,11 @@ impl Mounts {
         let (path, query) =
             url::decode(exchange::target(head)).map_err(|e| Status::bad_request(e.to_string()))?;
         context.request.query = query.map(url::query_pairs).unwrap_or_default();
-        let (mount, key, below_mount) = self.find(&path);
+        // `kubectl get --raw` puts its current workspace in front of the path.
+        let (mount, key, below_mount) = match self.find(url::split_cluster(&path).1) {
+            found @ (Some(Mount::Virtual(_) | Mount::PerCluster(_)), ..) => found,
+            _ => self.find(&path),
+        };
         let (mut cluster, below_cluster) = url::split_cluster(below_mount);
         if let Some(Mount::PerCluster(_)) = mount {
             if cluster.is_some_and(|name| name != "*" && name != key) {
@@ -144,7 +148,8 @@ fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str
         (_, Ok(name)) => ClusterScope::One(name),
         (_, Err(_)) => {
             let reason = "the URL of a virtual workspace must continue with /clusters/* or /clusters/<name of a logical cluster>; a workspace path does not work there";
-            return Lookup::Invalid(Status::bad_request(reason));
+            // kubectl hides the message of a 400 during discovery, and kcp also responds with 403.
+            return Lookup::Invalid(Status::new(403, Reason::Forbidden, reason));
         }
     };
     context.surface =

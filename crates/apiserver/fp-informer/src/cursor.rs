@@ -19,6 +19,8 @@ pub struct Cursor {
     scope: ClusterScope,
     watcher: Arc<WatcherState>,
     delivered: Revision,
+    /// The keys under which the watcher is in [`State::label_watchers`].
+    label_terms: Vec<Arc<str>>,
 }
 
 impl Cursor {
@@ -28,7 +30,25 @@ impl Cursor {
         watcher: Arc<WatcherState>,
         delivered: Revision,
     ) -> Self {
-        Self { table, scope, watcher, delivered }
+        Self { table, scope, watcher, delivered, label_terms: Vec::new() }
+    }
+
+    /// Makes a cursor over all clusters only wake up for objects that have or had one of these
+    /// terms as a label's key or value. Only the first call with any terms has an effect.
+    pub fn wake_only_for(&mut self, label_terms: &[Arc<str>]) {
+        if label_terms.is_empty() || !self.label_terms.is_empty() || self.scope.one().is_some() {
+            return;
+        }
+        self.label_terms = label_terms.to_vec();
+        let mut state = self.table.state.write();
+        state.wildcard_watchers.remove(&self.watcher.id());
+        for term in label_terms {
+            state
+                .label_watchers
+                .entry(term.clone())
+                .or_default()
+                .insert(self.watcher.id(), self.watcher.clone());
+        }
     }
 
     /// Returns the revision up to which [`Cursor::take`] has returned all changes.
@@ -101,6 +121,13 @@ impl Cursor {
 impl Drop for Cursor {
     fn drop(&mut self) {
         let mut state = self.table.state.write();
+        for term in &self.label_terms {
+            let Some(watchers) = state.label_watchers.get_mut(term) else { continue };
+            watchers.remove(&self.watcher.id());
+            if watchers.is_empty() {
+                state.label_watchers.remove(term);
+            }
+        }
         match &self.scope {
             ClusterScope::All => drop(state.wildcard_watchers.remove(&self.watcher.id())),
             ClusterScope::One(cluster) => {

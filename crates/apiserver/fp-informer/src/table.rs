@@ -88,6 +88,8 @@ pub(crate) struct State {
     pub cluster_watchers: HashMap<ClusterName, WatcherMap>,
     /// The watchers of all clusters.
     pub wildcard_watchers: WatcherMap,
+    /// The watchers of all clusters that only need objects with a certain label key or value.
+    pub label_watchers: HashMap<Arc<str>, WatcherMap>,
 }
 
 /// Watchers keyed by id. Removal must be fast, because a tenant can close thousands of watches
@@ -102,6 +104,7 @@ impl Table {
             last_changed: loaded,
             cluster_watchers: HashMap::new(),
             wildcard_watchers: WatcherMap::new(),
+            label_watchers: HashMap::new(),
         };
         Self { id, state: RwLock::new(state), revision }
     }
@@ -112,12 +115,6 @@ impl Table {
 
     pub fn get(&self, key: &ObjectKey) -> Option<Arc<Entry>> {
         self.state.read().entries.get(key).cloned()
-    }
-
-    /// Returns whether any entry satisfies `predicate`, which runs under the table's lock and must
-    /// be fast.
-    pub fn any(&self, predicate: impl Fn(&Entry) -> bool) -> bool {
-        self.state.read().entries.values().any(|entry| predicate(entry))
     }
 
     /// Returns the matching entries in key order.
@@ -232,8 +229,15 @@ impl State {
             self.entries.insert(entry.key.clone(), entry.clone());
         }
         let cluster_watchers = self.cluster_watchers.get(&entry.key.cluster);
+        let labelled = change.old.iter().chain([entry]).filter(|_| !self.label_watchers.is_empty());
+        let terms =
+            labelled.flat_map(|entry| &entry.labels).flat_map(|(key, value)| [&**key, &**value]);
+        // A tenant can repeat a value in many labels, so visit each group once.
+        let label_watchers: BTreeMap<_, _> =
+            terms.filter_map(|term| self.label_watchers.get_key_value(term)).collect();
         for watcher in cluster_watchers
             .into_iter()
+            .chain(label_watchers.into_values())
             .flat_map(WatcherMap::values)
             .chain(self.wildcard_watchers.values())
         {
@@ -260,6 +264,7 @@ impl State {
         for watcher in self
             .cluster_watchers
             .values()
+            .chain(self.label_watchers.values())
             .flat_map(WatcherMap::values)
             .chain(self.wildcard_watchers.values())
         {

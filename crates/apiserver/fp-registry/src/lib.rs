@@ -143,6 +143,10 @@ pub trait Watch: Send {
     /// Returns whether the next items have been evicted from the informer and must be read from the
     /// store. Reading them allocates up to [`fp_store::BATCH_BYTES_MAX`] plus one change.
     fn is_behind(&self) -> bool;
+    /// Allows a watch of all clusters to skip a change unless the old or new object has one of
+    /// these terms as a label's key or value. Other tenants' writes then cost it nothing.
+    fn wake_only_for(&mut self, _label_terms: Vec<Arc<str>>) {}
+
     /// Returns the revision up to which `next` has delivered everything.
     fn delivered(&self) -> Revision;
     /// Advances `delivered` to the informer's revision if nothing is pending, and returns it for

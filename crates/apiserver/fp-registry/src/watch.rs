@@ -22,6 +22,7 @@ pub(crate) struct StoreWatch {
     /// The initial objects that have not been returned yet. `None` once all have been returned.
     initial: Option<std::vec::IntoIter<InitialObject>>,
     source: ChangeSource,
+    label_terms: Vec<Arc<str>>,
 }
 
 /// An object that existed when the watch started. The reference is weak, so that a slow client does
@@ -92,6 +93,7 @@ pub(crate) async fn start(
         mixed: collection.mixed,
         initial: initial.map(Vec::into_iter),
         source,
+        label_terms: Vec::new(),
     })
 }
 
@@ -104,6 +106,7 @@ impl Watch for StoreWatch {
         loop {
             let changes = match &mut self.source {
                 ChangeSource::Ring(cursor) => {
+                    cursor.wake_only_for(&self.label_terms);
                     cursor.pending().await;
                     match cursor.take() {
                         Ok(changes) => changes,
@@ -133,6 +136,10 @@ impl Watch for StoreWatch {
                 return Ok(changes.into_iter().map(WatchItem::Change).collect());
             }
         }
+    }
+
+    fn wake_only_for(&mut self, label_terms: Vec<Arc<str>>) {
+        self.label_terms = label_terms;
     }
 
     fn is_behind(&self) -> bool {

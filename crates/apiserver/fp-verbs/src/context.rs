@@ -20,6 +20,7 @@ use time::OffsetDateTime;
 use tracing::Span;
 
 use crate::authorize;
+use crate::limits::keyed_lock::KeyedLock;
 use crate::report::usage::Meter;
 use crate::report::{self, Report};
 use crate::request::{Action, Request};
@@ -32,11 +33,11 @@ const CANCELLED: u16 = 499;
 /// they hold no seat, so they only wait briefly.
 const AUDIT_WAIT: Duration = Duration::from_secs(10);
 const AUDIT_WAIT_IF_FAILED: Duration = Duration::from_millis(100);
-/// The bounds of the interval at which an idle watch repeats its gate's check.
-const RECHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
-const RECHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// That interval, as a multiple of the time that the last check took.
-const RECHECK_IDLE_FACTOR: u32 = 2000;
+/// The interval at which an idle watch repeats its gate's check.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between one user's checks, as a multiple of the time that the last one took.
+const RECHECK_PAUSE_FACTOR: u32 = 100;
+const RECHECK_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The user of a request that has not been authenticated.
 static EMPTY_USER: LazyLock<Arc<User>> = LazyLock::new(Arc::default);
@@ -108,18 +109,20 @@ pub fn new_id() -> String {
 }
 
 impl Recheck {
-    /// Waits until the gate denies the request. Tenants can make a check expensive, so a slow one
-    /// is repeated less often.
+    /// Waits until the gate denies the request. A user can open many watches and make their checks
+    /// expensive, so those take turns.
     pub async fn wait_until_denied(&self) {
-        let mut interval = RECHECK_INTERVAL_MIN;
+        static TURNS: LazyLock<KeyedLock<String>> = LazyLock::new(KeyedLock::default);
+        let payer = self.user.impersonator.as_ref().unwrap_or(&self.user);
         loop {
-            tokio::time::sleep(interval).await;
+            tokio::time::sleep(RECHECK_INTERVAL).await;
+            let _turn = TURNS.lock(payer.name.clone()).await;
             let started = Instant::now();
             if !self.is_allowed().await {
                 return;
             }
-            interval = (started.elapsed() * RECHECK_IDLE_FACTOR)
-                .clamp(RECHECK_INTERVAL_MIN, RECHECK_INTERVAL_MAX);
+            tokio::time::sleep((started.elapsed() * RECHECK_PAUSE_FACTOR).min(RECHECK_PAUSE_MAX))
+                .await;
         }
     }
 

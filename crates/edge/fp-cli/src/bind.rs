@@ -54,7 +54,7 @@ pub fn run(
     if decide_later {
         bound
             .and_then(|()| binding::update_claims(client, workspace.path(), name, plan))
-            .map_err(|e| anyhow!("{name} was created without permission claims: {e}"))?;
+            .map_err(|e| anyhow!("{name} was created without permission claims; add them with `kubectl kcp claims accept`: {e}"))?;
     } else {
         bound?;
     }

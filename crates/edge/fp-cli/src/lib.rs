@@ -3,7 +3,7 @@
 //!
 //! A plugin parses the command line (`flags`), loads the kubeconfig (`kubeconfig`, `connect`),
 //! queries the server (`client`) and edits the kubeconfig. Output and exit codes match the Go
-//! plugins, so existing scripts keep working.
+//! plugins, except as listed in `docs/guide/kubectl.md`.
 //!
 //! This crate does not depend on the server crates. It only talks to the server over HTTP.
 

@@ -1,6 +1,7 @@
 //! `kubectl kcp quickstart`: creates example workspaces and APIs, or deletes them again.
 //!
-//! A run reuses the objects of an earlier run, so the user can repeat it after a failure.
+//! A run reuses the objects of an earlier run, so the user can repeat it after a failure. A random
+//! tree is only the same with the same `--tree-seed`.
 
 mod api_provider;
 mod cleanup;

@@ -45,7 +45,9 @@ pub fn load(flags: &Flags) -> anyhow::Result<Kubeconfig> {
 pub fn open(flags: &Flags) -> anyhow::Result<Session<'_>> {
     let config = load(flags)?;
     let connection = connect::resolve(&config, flags)?;
-    let server = match flags.text("workspace") {
+    let server = match flags.raw("workspace") {
+        // An unset shell variable must not select the current workspace.
+        Some("") => anyhow::bail!("--workspace must not be empty"),
         None => connection.server.clone(),
         Some(workspace) => override_workspace(&connection.server, workspace)?,
     };

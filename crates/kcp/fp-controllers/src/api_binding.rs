@@ -5,11 +5,11 @@ pub mod conflict;
 mod locks;
 pub mod plan;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use fp_base::{ClusterName, ClusterScope, Gr, Segment};
+use fp_base::{ClusterName, Gr, Segment};
 use fp_go::time;
 use fp_informer::{Change, Entry, ObjectKey, TableId};
 use fp_kcp::api::{self, ApiBindingSpec, ApiBindingStatus, ApiExportSpec};
@@ -19,7 +19,7 @@ use fp_object::meta::Meta;
 use fp_runtime::{Error, Next, Reconciler};
 
 use self::conflict::{ExistingDefinition, ExistingDefinitions, Holder};
-use self::plan::{ApiBindingSnapshot, Binding, ExportedResource};
+use self::plan::{ApiBindingSnapshot, Binding, ExportedResource, Stranded};
 use crate::action::{self, Action, Plan};
 use crate::builtin_names;
 use crate::context::{ControllerContext, key};
@@ -67,7 +67,7 @@ fn bindings(context: &ControllerContext) -> Arc<fp_informer::Table> {
 /// Finds the clusters that bind an export.
 fn keys_for_export(context: &ControllerContext, object_key: &ObjectKey) -> Vec<ObjectKey> {
     let label = fp_kcp::hash::export_label(&object_key.cluster, &object_key.name);
-    context.consumers.of(&label).iter().map(cluster_key).collect()
+    context.consumers.clusters_bound_to(&label).iter().map(cluster_key).collect()
 }
 
 /// Finds the clusters that are waiting for a schema or its bound CRD. A binding is waiting until
@@ -131,30 +131,43 @@ fn bound_crd(context: &ControllerContext, name: &str) -> Option<Arc<Object>> {
 }
 
 impl ApiBindings {
-    /// See [`Binding::stranded`].
     fn stranded_resource(
         &self,
         cluster: &ClusterName,
         binding: &Object,
         export: &Object,
-    ) -> Option<Gr> {
+        exported: &[ExportedResource],
+    ) -> Option<Stranded> {
         let identity = export.text(&["status", "identityHash"])?;
         let status: ApiBindingStatus = api::parse_field(binding, "status");
-        let mut changed =
-            status.bound_resources.iter().filter(|bound| bound.schema.identity_hash != identity);
-        changed.find_map(|bound| {
+        let schemas: HashMap<_, _> = exported
+            .iter()
+            .filter_map(|e| e.schema.as_deref())
+            .map(|schema| (plan::group_plural(schema), schema))
+            .collect();
+        status.bound_resources.iter().find_map(|bound| {
+            let schema = schemas.get(&(&*bound.group, &*bound.resource))?;
+            let has_identity = bound.schema.identity_hash == identity;
+            if has_identity && schema.uid() == bound.schema.uid {
+                return None;
+            }
             let table = TableId {
                 gr: Gr::new(&bound.group, &bound.resource),
                 segment: Segment::Identity(bound.schema.identity()?),
             };
-            let n_objects =
-                self.0.informer.table(&table).count(&ClusterScope::One(cluster.clone()), None);
-            (n_objects > 0).then_some(table.gr)
+            let existing = self.0.in_cluster(&self.0.informer.table(&table), cluster).pop()?;
+            let has_scope = existing.key.namespace.is_empty()
+                == (schema.text(&["spec", "scope"]) == Some("Cluster"));
+            if has_identity {
+                (!has_scope).then_some(Stranded::Scope(table.gr))
+            } else {
+                Some(Stranded::Identity(table.gr))
+            }
         })
     }
 
     /// Creates a plan's bound CRDs one by one, and returns the errors of the invalid ones.
-    async fn rejected_crds(&self, plan: Plan) -> BTreeMap<String, String> {
+    async fn create_crds_individually(&self, plan: Plan) -> BTreeMap<String, String> {
         let mut rejected = BTreeMap::new();
         for action in plan.stages.into_iter().flatten() {
             let Action::Create { target, object } = action else { continue };
@@ -257,7 +270,7 @@ impl Reconciler for ApiBindings {
                 exported,
                 others: &others,
                 stranded: export.as_ref().and_then(|(_, export)| {
-                    self.stranded_resource(&object_key.cluster, object, export)
+                    self.stranded_resource(&object_key.cluster, object, export, exported)
                 }),
             })
             .collect();
@@ -273,7 +286,7 @@ impl Reconciler for ApiBindings {
         };
         match action::run(context, plan::plan(&snapshot)).await {
             Err(error) if error.code == 422 => {
-                let rejected_crds = &self.rejected_crds(plan::plan(&snapshot)).await;
+                let rejected_crds = &self.create_crds_individually(plan::plan(&snapshot)).await;
                 Ok(action::run(
                     context,
                     plan::plan(&ApiBindingSnapshot { rejected_crds, ..snapshot }),

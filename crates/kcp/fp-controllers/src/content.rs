@@ -53,9 +53,13 @@ impl RemainingContent {
         !self.finalizers.is_empty()
     }
 
-    /// Returns whether an object has been terminating for long enough to report what blocks it.
+    /// Returns whether a delete has failed, or an object has been terminating for long enough to
+    /// report what blocks it.
     pub fn is_overdue(&self, now: &str) -> bool {
-        self.since.is_some_and(|since| unix_secs(now) - since >= REPORT_DELAY.as_secs() as i64)
+        self.error.is_some()
+            || self
+                .since
+                .is_some_and(|since| unix_secs(now) - since >= REPORT_DELAY.as_secs() as i64)
     }
 
     /// Returns an error if a delete failed, so that the reconcile is logged and retried.

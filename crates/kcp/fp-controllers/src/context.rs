@@ -1,5 +1,6 @@
 //! The context shared by all controllers: the informer, the path index and an in-process client.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Identity, Segment};
@@ -20,6 +21,7 @@ use fp_verbs::local::{ObjectRef, Preconditions};
 use fp_verbs::request::options::Propagation;
 use fp_verbs::write::delete::DeleteOutcome;
 use fp_verbs::{ClusterLocation, Directory, LocalClient, Resolver};
+use parking_lot::Mutex;
 
 use crate::garbage::owners::OwnerIndex;
 use crate::outlines::OutlineCache;
@@ -49,6 +51,8 @@ pub struct ControllerContext {
     pub outlines: OutlineCache,
     /// The ownership index, maintained only while the controllers run.
     pub owners: OwnerIndex,
+    /// The clusters in which the claim labels controller has to start another pass.
+    pub stale_labels: Mutex<HashSet<ClusterName>>,
 }
 
 impl ControllerContext {

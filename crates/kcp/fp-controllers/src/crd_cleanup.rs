@@ -32,8 +32,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 struct Cleanup {
     context: Arc<ControllerContext>,
-    /// When each CRD was first seen unused. A new leader starts counting again.
-    unused_since: Mutex<HashMap<Arc<str>, Instant>>,
+    unused_since: Mutex<UnusedSince>,
 }
 
 #[async_trait]
@@ -53,21 +52,49 @@ impl Reconciler for Cleanup {
         }
         let table = context.builtin_table(group::APIEXTENSIONS, "customresourcedefinitions");
         let name = &object_key.name;
-        let unused_since = self.unused_since.lock().remove(name);
-        let Some(entry) = table.get(object_key) else { return Ok(Next::Done) };
-        if !context.resolver.is_bound_crd_used(name) {
-            let since = unused_since.unwrap_or_else(Instant::now);
-            self.unused_since.lock().insert(name.clone(), since);
-            if since.elapsed() >= UNUSED_MIN {
-                context
-                    .delete(
-                        &cluster_scoped(&object_key.cluster, gvr::crds()),
-                        name,
-                        entry.metadata().uid(),
-                    )
-                    .await?;
-            }
+        let entry = table.get(object_key);
+        let is_unused = entry.is_some() && !context.resolver.is_bound_crd_used(name);
+        let has_expired = self.unused_since.lock().observe(name, is_unused, Instant::now());
+        let Some(entry) = entry else { return Ok(Next::Done) };
+        if has_expired {
+            context
+                .delete(
+                    &cluster_scoped(&object_key.cluster, gvr::crds()),
+                    name,
+                    entry.metadata().uid(),
+                )
+                .await?;
         }
         Ok(Next::After(CHECK_INTERVAL))
+    }
+}
+
+/// When each CRD was first seen unused. A new leader starts counting again.
+#[derive(Default)]
+struct UnusedSince(HashMap<Arc<str>, Instant>);
+
+impl UnusedSince {
+    /// Returns whether the CRD has been unused for long enough.
+    fn observe(&mut self, name: &Arc<str>, is_unused: bool, now: Instant) -> bool {
+        if !is_unused {
+            self.0.remove(name);
+            return false;
+        }
+        now - *self.0.entry(name.clone()).or_insert(now) >= UNUSED_MIN
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn use_restarts_the_wait() {
+        let (mut unused, start) = (UnusedSince::default(), Instant::now());
+        let mut at = |minute: u32, is_unused| {
+            unused.observe(&"crd".into(), is_unused, start + CHECK_INTERVAL * minute)
+        };
+        assert!(!at(0, true) && !at(29, false) && !at(31, true) && !at(60, true));
+        assert!(at(61, true));
     }
 }

@@ -68,7 +68,13 @@ impl Deletion {
     async fn delete_content(&self, cluster: &ClusterName) -> Result<RemainingContent, Status> {
         let served = self.0.served_resources(cluster);
         let mut remaining = RemainingContent::default();
-        for current_stage in 0..=2 {
+        // A provider needs its binding to remove its finalizers from claimed ClusterRoles.
+        let has_rbac_claims = !self
+            .0
+            .consumers
+            .claims(cluster, |claim| &*claim.table.gr.group == group::RBAC)
+            .is_empty();
+        for current_stage in if has_rbac_claims { [0, 2, 1] } else { [0, 1, 2] } {
             let in_stage = |info: &&Arc<ResourceInfo>| {
                 !info.namespaced() && stage(info) == Some(current_stage)
             };

@@ -13,6 +13,8 @@ mod export;
 mod finalizer;
 mod logicalcluster;
 pub mod objectcount;
+mod orphaned;
+mod overhanging;
 mod path;
 mod reserved;
 mod schema;
@@ -61,6 +63,8 @@ pub fn plugins(context: &PluginContext) -> Vec<Arc<dyn Plugin>> {
             resource: "apibindings",
             finalizer: names::API_BINDING_FINALIZER,
         }),
+        Arc::new(overhanging::OverhangingFields),
+        Arc::new(orphaned::OrphanedResources(context.clone())),
         Arc::new(endpointslice::ApiExportEndpointSlice(context.clone())),
         Arc::new(reserved::CrdAnnotations),
         Arc::new(reserved::CrdGroups),

@@ -27,6 +27,14 @@ pub fn assigned_cluster(workspace: &Object) -> Option<ClusterName> {
     ClusterName::parse(from_spec.or_else(|| workspace.annotation(names::WORKSPACE_CLUSTER))?).ok()
 }
 
+/// Returns the annotations that an export passes on to its bindings.
+pub fn extra_annotations(object: &Object) -> impl Iterator<Item = (&str, &str)> {
+    let all =
+        object.at(&["metadata", "annotations"]).and_then(Value::as_object).into_iter().flatten();
+    all.filter(|(key, _)| key.starts_with(names::EXTRA_PREFIX))
+        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+}
+
 /// The phase of a LogicalCluster or Workspace (`LogicalClusterPhase`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 pub enum Phase {
@@ -307,6 +315,15 @@ impl PermissionClaim {
         self.state == "Accepted"
     }
 
+    /// Returns whether `list` has this claim with the same verbs and selector.
+    pub fn is_in(&self, list: &[Self]) -> bool {
+        list.iter().any(|other| {
+            (&self.resource, &self.group, &self.identity_hash)
+                == (&other.resource, &other.group, &other.identity_hash)
+                && (&self.verbs, &self.selector) == (&other.verbs, &other.selector)
+        })
+    }
+
     /// Returns the key that pairs a binding's claim with the export's. kcp sorts claims by it.
     pub fn key(&self) -> String {
         format!("{}/{}/{}", self.resource, self.group, self.identity_hash)
@@ -340,6 +357,7 @@ pub struct ApiBindingStatus {
     pub api_export_cluster_name: String,
     pub bound_resources: Vec<BoundResource>,
     pub export_permission_claims: Vec<PermissionClaim>,
+    pub applied_permission_claims: Vec<PermissionClaim>,
     /// `Binding`, `Bound` or empty.
     pub phase: String,
 }

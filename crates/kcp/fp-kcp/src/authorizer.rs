@@ -26,6 +26,7 @@ const GRANTED: &str = "access granted";
 pub const NO_ACCESS_HINT: &str =
     "the workspace does not exist, or you do not have access to it (verb \"access\" on \"/\")";
 
+pub(crate) const EXPORT_GONE_HINT: &str = "the APIExport no longer exists, so you can only read and delete objects, and remove their finalizers";
 const NO_ROLE: &str = "no role allows it";
 
 static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names::system::ADMIN));
@@ -201,12 +202,18 @@ impl WorkspaceAuthorizer {
             return Err(Denial::denied(format!("the cluster of export {name} is not known")));
         };
         // If the export is missing, its policy is unknown. kcp then allows everything, but we only
-        // let consumers read and delete their objects.
+        // let consumers clean up. Admission restricts their updates (`admission::orphaned`).
         let Some(export) = self.exports.get(&export_cluster, &name) else {
-            if matches!(request.verb, "get" | "list" | "watch" | "delete" | "deletecollection") {
+            if matches!(
+                request.verb,
+                "get" | "list" | "watch" | "update" | "patch" | "delete" | "deletecollection"
+            ) {
                 return Ok(());
             }
-            return Err(Denial::denied(format!("export {export_cluster}:{name} no longer exists")));
+            return Err(Denial {
+                hint: EXPORT_GONE_HINT,
+                ..Denial::denied(format!("export {export_cluster}:{name} no longer exists"))
+            });
         };
         if !export.has_policy {
             return Ok(());

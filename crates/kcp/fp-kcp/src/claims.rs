@@ -1,24 +1,21 @@
-//! Permission claims, and the labels that mark claimed objects.
-//!
-//! A label only tells watches when an object enters or leaves a claim. Access is always decided by
-//! the claims themselves, so a label that is stale or forged grants nothing.
+//! Permission claims: what can be claimed, and what an accepted claim allows.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fp_admission::Attributes;
-use fp_base::{Gr, Identity, Segment};
+use fp_base::{Gr, Identity, Revision, Segment};
 use fp_informer::{Entry, TableId};
 use fp_object::meta::Meta;
 use fp_object::selector::LabelSelector;
-use fp_object::{Object, Value};
+use fp_object::{Object, Value, json};
 use fp_schema::ResourceInfo;
 use serde::Deserialize;
 
-use crate::api::PermissionClaim;
-use crate::names::{CLAIM_LABEL_PREFIX, EXPORT_LABEL, group};
-use crate::{conversion, hash};
+use crate::api::{ApiBindingSpec, ApiBindingStatus, PermissionClaim};
+use crate::hash;
+use crate::names::{CLAIM_LABEL_PREFIX, EXPORT_LABEL, UNWATCHED_LABEL_PREFIX, group};
+
+/// The maximum size of a claim's selector. Every write and every listed object is matched with it.
+const REQUIREMENTS_MAX: usize = 32;
 
 /// The groups and resources, besides `apis.kcp.io`, that can be claimed without an identity (kcp
 /// `pkg/virtual/apiexport/schemas/builtin`).
@@ -69,7 +66,8 @@ pub fn table_of(info: &ResourceInfo) -> TableId {
     TableId { gr: gr.clone(), segment: info.segment.clone() }
 }
 
-/// Returns the resource as which objects are stored. A claim on events covers both of their groups.
+/// Returns the group and resource in the storage key. A claim on events covers both of their
+/// groups.
 pub fn stored_gr(group: &str, resource: &str) -> Gr {
     fp_builtin::resource(group, resource)
         .map_or_else(|| Gr::new(group, resource), |info| table_of(info).gr)
@@ -80,21 +78,7 @@ pub fn is_bindings(gr: &Gr) -> bool {
 }
 
 pub fn is_claim_label(key: &str) -> bool {
-    key.starts_with(CLAIM_LABEL_PREFIX)
-}
-
-/// Returns the `spec.permissionClaims` of an export or binding in admission, as they are stored.
-/// v1alpha1 keeps verbs and selectors in an annotation.
-pub fn written(attributes: &Attributes<'_>, object: Option<&Object>) -> Value {
-    let mut object = object.map(Cow::Borrowed);
-    if attributes.version == "v1alpha1"
-        && let Some(object) = &mut object
-        && let Some(convert) = conversion::for_resource(&attributes.info.gr.resource)
-    {
-        // If the conversion fails, so does the write.
-        let _ = convert(object.to_mut(), "v1alpha1", "v1alpha2");
-    }
-    object.and_then(|object| object.at(&["spec", "permissionClaims"]).cloned()).unwrap_or_default()
+    key.starts_with(CLAIM_LABEL_PREFIX) || key.starts_with(UNWATCHED_LABEL_PREFIX)
 }
 
 /// Sets a list of claims in a binding, unless it already has the same claims. Go kcp omits empty
@@ -117,9 +101,38 @@ pub fn selector(claim: &PermissionClaim) -> Result<LabelSelector, String> {
     let selector = LabelSelector::from_object(Some(given)).map_err(|error| error.to_string())?;
     // Labelling would change what such a selector matches, possibly forever.
     if selector.requirements().iter().any(|requirement| is_claim_label(requirement.key())) {
-        return Err(format!("must not use labels that start with {CLAIM_LABEL_PREFIX}"));
+        return Err("must not use the labels that the server sets for claims".into());
+    }
+    if selector.requirements().len() > REQUIREMENTS_MAX {
+        return Err(format!("must have at most {REQUIREMENTS_MAX} labels and expressions"));
     }
     Ok(selector)
+}
+
+/// A set of resource verbs. Unknown verbs are dropped.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct Verbs(u8);
+
+impl Verbs {
+    const ALL: [&str; 8] =
+        ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
+
+    pub fn with(self, verbs: &[String]) -> Self {
+        Self(
+            verbs.iter().fold(
+                self.0,
+                |bits, verb| if verb == "*" { u8::MAX } else { bits | Self::bit(verb) },
+            ),
+        )
+    }
+
+    pub fn contains(self, verb: &str) -> bool {
+        self.0 & Self::bit(verb) != 0
+    }
+
+    fn bit(verb: &str) -> u8 {
+        Self::ALL.iter().position(|known| *known == verb).map_or(0, |index| 1 << index)
+    }
 }
 
 /// A claim that a binding has accepted.
@@ -128,92 +141,58 @@ pub struct AcceptedClaim {
     /// The binding's export label.
     pub export: Arc<str>,
     pub table: TableId,
-    pub verbs: Vec<String>,
+    pub verbs: Verbs,
     pub selector: LabelSelector,
-    label_value: String,
+    pub label_value: String,
+    /// Whether the binding's status lists the claim as applied.
+    pub is_applied: bool,
+    /// The revision at which the claim last began to show more objects. Older objects may still have
+    /// its label from before a revocation, and must be rewritten so that watches report them.
+    pub widened_at: Revision,
 }
 
 impl AcceptedClaim {
-    /// Returns `None` if the claim is not accepted or is invalid.
-    pub fn new(binding: &Arc<str>, export: &Arc<str>, claim: PermissionClaim) -> Option<Self> {
-        let table = claimed_table(&claim).filter(|_| claim.is_accepted())?;
-        Some(Self {
-            binding: binding.clone(),
-            export: export.clone(),
-            table,
-            selector: selector(&claim).ok()?,
-            label_value: hash::claim_label_value(
-                &claim.group,
-                &claim.resource,
-                &claim.identity_hash,
-            ),
-            verbs: claim.verbs,
-        })
+    /// Returns the valid claims that a binding has accepted.
+    pub fn read_all(binding: &Entry) -> Vec<Self> {
+        let export = binding.label(EXPORT_LABEL).filter(|_| binding.json_contains("\"Accepted\""));
+        let Some(export) = export.map(Arc::<str>::from) else { return Vec::new() };
+        let spec: ApiBindingSpec = json::read_member(&binding.json, "spec").unwrap_or_default();
+        let status: ApiBindingStatus =
+            json::read_member(&binding.json, "status").unwrap_or_default();
+        let read = |claim: &PermissionClaim| {
+            Some(Self {
+                binding: binding.key.name.clone(),
+                export: export.clone(),
+                table: claimed_table(claim)?,
+                verbs: Verbs::default().with(&claim.verbs),
+                selector: selector(claim).ok()?,
+                label_value: hash::claim_label_value(
+                    &claim.group,
+                    &claim.resource,
+                    &claim.identity_hash,
+                ),
+                is_applied: claim.is_in(&status.applied_permission_claims),
+                widened_at: binding.revision,
+            })
+        };
+        spec.permission_claims.iter().filter(|claim| claim.is_accepted()).filter_map(read).collect()
     }
 
-    pub fn allows(&self, verb: &str) -> bool {
-        includes_verb(&self.verbs, verb)
-    }
-
-    /// Returns whether this claim allows everything that `other` does.
-    pub fn covers(&self, other: &Self) -> bool {
-        self.table == other.table
-            && other.verbs.iter().all(|verb| self.allows(verb))
+    /// Returns whether this claim lets the same export list and watch everything that `other` does.
+    pub fn shows_all_of(&self, other: &Self) -> bool {
+        (&self.table, &self.export) == (&other.table, &other.export)
+            && ["list", "watch"]
+                .iter()
+                .all(|verb| self.verbs.contains(verb) || !other.verbs.contains(verb))
             && self
                 .selector
                 .requirements()
                 .iter()
                 .all(|required| other.selector.requirements().contains(required))
     }
-}
 
-pub fn includes_verb(verbs: &[String], verb: &str) -> bool {
-    verbs.iter().any(|listed| listed == "*" || listed == verb)
-}
-
-/// Returns the label value for each export with a claim that selects an object.
-fn label_values(
-    claims: &[Arc<AcceptedClaim>],
-    selects: impl Fn(&LabelSelector) -> bool,
-) -> BTreeMap<&str, &str> {
-    let selecting = claims.iter().filter(|claim| selects(&claim.selector));
-    selecting.map(|claim| (&*claim.export, &*claim.label_value)).collect()
-}
-
-/// Replaces an object's claim labels. `claims` are the cluster's claims on the resource `gr`.
-pub fn set_labels(gr: &Gr, claims: &[Arc<AcceptedClaim>], object: &mut Object) {
-    let mut values = label_values(claims, |selector| selector.matches_object(object));
-    // As in kcp, a binding always has the label of its own export.
-    let own = object
-        .label(EXPORT_LABEL)
-        .filter(|_| is_bindings(gr))
-        .map(|export| (export.to_owned(), hash::reflexive_claim_value()));
-    if let Some((export, value)) = &own {
-        values.entry(export).or_insert(value);
+    /// Returns whether this claim allows everything that `other` does.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.shows_all_of(other) && other.verbs.0 & !self.verbs.0 == 0
     }
-    let existing = object.at(&["metadata", "labels"]).and_then(Value::as_object);
-    if values.is_empty() && !existing.into_iter().flatten().any(|(key, _)| is_claim_label(key)) {
-        return;
-    }
-    let labels = object.map_mut(&["metadata", "labels"]);
-    labels.retain(|key, _| !is_claim_label(key));
-    for (export, value) in values {
-        labels.insert(format!("{CLAIM_LABEL_PREFIX}{export}"), value.into());
-    }
-    if labels.is_empty() {
-        object.remove_at(&["metadata", "labels"]);
-    }
-}
-
-/// Returns whether an object has the right claim labels. Nothing depends on the label that a
-/// binding has for its own export, so that one is ignored.
-pub fn has_current_labels(gr: &Gr, claims: &[Arc<AcceptedClaim>], entry: &Entry) -> bool {
-    let own = entry.label(EXPORT_LABEL).filter(|_| is_bindings(gr));
-    let is_relevant = |(export, _): &(&str, &str)| Some(*export) != own;
-    let actual = entry
-        .labels
-        .iter()
-        .filter_map(|(key, value)| Some((key.strip_prefix(CLAIM_LABEL_PREFIX)?, &**value)));
-    let expected = label_values(claims, |selector| selector.matches(&entry.labels));
-    actual.filter(is_relevant).eq(expected.into_iter().filter(is_relevant))
 }

@@ -2,20 +2,15 @@
 //!
 //! Exports are identified by their export label, which admission sets on every binding.
 
-mod history;
-
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use fp_base::{ClusterName, ClusterScope, Revision};
-use fp_informer::{Change, ChangeKind, Entry, ObjectKey, TableId};
-use fp_object::json;
+use fp_informer::{Change, ChangeKind, ObjectKey, TableId};
 use parking_lot::RwLock;
 
-use self::history::History;
-use crate::api::ApiBindingSpec;
 use crate::claims::AcceptedClaim;
-use crate::export_watches::{ExportWatch, ExportWatches};
+use crate::export_watches::{ExportWatches, WatchKey};
 use crate::names::EXPORT_LABEL;
 
 #[derive(Default)]
@@ -29,7 +24,6 @@ struct State {
     /// The names of each export's bindings, by cluster.
     bindings: HashMap<Arc<str>, BTreeMap<ClusterName, Vec<Arc<str>>>>,
     claims: HashMap<ClusterName, Vec<Arc<AcceptedClaim>>>,
-    history: History,
 }
 
 impl Consumers {
@@ -37,7 +31,19 @@ impl Consumers {
     pub fn apply(&self, change: &Change) {
         let key = &change.entry.key;
         let current = (change.kind != ChangeKind::Deleted).then_some(&*change.entry);
-        let new = current.map(accepted_claims).unwrap_or_default();
+        let old = self.claims(&key.cluster, |claim| claim.binding == key.name);
+        let mut new = current.map(AcceptedClaim::read_all).unwrap_or_default();
+        for claim in &mut new {
+            if let Some(old) = old.iter().find(|old| old.shows_all_of(claim)) {
+                claim.widened_at = old.widened_at;
+            } else if change.kind == ChangeKind::Added && claim.is_applied {
+                // The claim was applied before this process started.
+                claim.widened_at = Revision::ZERO;
+            }
+        }
+        let narrowed: Vec<_> =
+            old.iter().filter(|old| !new.iter().any(|new| new.covers(old))).collect();
+
         let mut state = self.state.write();
         if let Some(export) = change.old.as_ref().and_then(|old| old.label(EXPORT_LABEL)) {
             state.remove_binding(export, key);
@@ -48,14 +54,10 @@ impl Consumers {
             names.reserve_exact(1);
             names.push(key.name.clone());
         }
-        let old = state.replace_claims(key, &new);
-        for claim in not_covered(&new, &old) {
-            state.history.record_widened(&key.cluster, claim, &old, change.revision());
-        }
-        for claim in not_covered(&old, &new) {
-            state.history.record_narrowed(&key.cluster, claim);
+        state.replace_claims(key, new);
+        for claim in narrowed {
             for scope in [ClusterScope::One(key.cluster.clone()), ClusterScope::All] {
-                self.watches.close(&ExportWatch {
+                self.watches.close(&WatchKey {
                     export: claim.export.clone(),
                     scope,
                     table: claim.table.clone(),
@@ -65,7 +67,7 @@ impl Consumers {
     }
 
     /// Returns the clusters that have a binding to an export.
-    pub fn of(&self, export: &str) -> Vec<ClusterName> {
+    pub fn clusters_bound_to(&self, export: &str) -> Vec<ClusterName> {
         self.state
             .read()
             .bindings
@@ -105,23 +107,6 @@ impl Consumers {
     pub fn claims_on(&self, cluster: &ClusterName, table: &TableId) -> Vec<Arc<AcceptedClaim>> {
         self.claims(cluster, |claim| claim.table == *table)
     }
-
-    /// Returns whether an export's recently narrowed claims on a table all allowed watching.
-    /// Returns `None` if this process has not seen the cluster narrow any claim recently.
-    pub fn could_watch(
-        &self,
-        cluster: &ClusterName,
-        export: &str,
-        table: &TableId,
-    ) -> Option<bool> {
-        self.state.read().history.could_watch(cluster, export, table)
-    }
-
-    /// Returns the revision at which a claim last revealed objects that may already have its
-    /// label, or zero. Watches only learn about such objects when they are written again.
-    pub fn revealed_at(&self, cluster: &ClusterName, claim: &AcceptedClaim) -> Revision {
-        self.state.read().history.revealed_at(cluster, claim)
-    }
 }
 
 impl State {
@@ -137,38 +122,14 @@ impl State {
         }
     }
 
-    /// Replaces a binding's claims, and returns its previous ones.
-    fn replace_claims(
-        &mut self,
-        key: &ObjectKey,
-        new: &[Arc<AcceptedClaim>],
-    ) -> Vec<Arc<AcceptedClaim>> {
+    fn replace_claims(&mut self, key: &ObjectKey, new: Vec<AcceptedClaim>) {
         let mut all = self.claims.remove(&key.cluster).unwrap_or_default();
-        let old = all.extract_if(.., |claim| claim.binding == key.name).collect();
-        all.extend_from_slice(new);
+        all.retain(|claim| claim.binding != key.name);
+        all.extend(new.into_iter().map(Arc::new));
         // All servers must compute the same labels, whatever order they saw the bindings in.
         all.sort_by(|a, b| a.binding.cmp(&b.binding));
         if !all.is_empty() {
             self.claims.insert(key.cluster.clone(), all);
         }
-        old
     }
-}
-
-fn accepted_claims(binding: &Entry) -> Vec<Arc<AcceptedClaim>> {
-    let export = binding.label(EXPORT_LABEL).filter(|_| binding.json_contains("\"Accepted\""));
-    let Some(export) = export.map(Arc::from) else { return Vec::new() };
-    let spec: ApiBindingSpec = json::read_member(&binding.json, "spec").unwrap_or_default();
-    let accept = |claim| AcceptedClaim::new(&binding.key.name, &export, claim).map(Arc::new);
-    spec.permission_claims.into_iter().filter_map(accept).collect()
-}
-
-/// Returns the claims that allow something that none of `others` allows for the same export.
-fn not_covered<'a>(
-    claims: &'a [Arc<AcceptedClaim>],
-    others: &[Arc<AcceptedClaim>],
-) -> impl Iterator<Item = &'a Arc<AcceptedClaim>> {
-    claims.iter().filter(|claim| {
-        !others.iter().any(|other| other.covers(claim) && other.export == claim.export)
-    })
 }

@@ -4,8 +4,10 @@
 //! version cannot represent are stored in annotations, and restored when the object is converted
 //! back.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 
+use fp_admission::Attributes;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::resource::ConvertFn;
@@ -34,6 +36,17 @@ pub fn for_resource(resource: &str) -> Option<ConvertFn> {
         "apibindings" => Some(convert_binding),
         _ => None,
     }
+}
+
+/// Returns an export or binding as it will be stored. If it cannot be converted, its write fails.
+pub fn as_stored<'a>(attributes: &Attributes<'_>, object: &'a Object) -> Cow<'a, Object> {
+    let mut object = Cow::Borrowed(object);
+    if attributes.version == "v1alpha1"
+        && let Some(convert) = for_resource(&attributes.info.gr.resource)
+    {
+        let _ = convert(object.to_mut(), "v1alpha1", "v1alpha2");
+    }
+    object
 }
 
 fn convert_export(object: &mut Object, from: &str, to: &str) -> Result<(), String> {

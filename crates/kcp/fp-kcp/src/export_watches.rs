@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 /// Identifies the watches of one resource through one export's virtual workspace.
 #[derive(PartialEq, Eq, Hash)]
-pub struct ExportWatch {
+pub struct WatchKey {
     /// The export label.
     pub export: Arc<str>,
     pub scope: ClusterScope,
@@ -18,10 +18,10 @@ pub struct ExportWatch {
 }
 
 #[derive(Default)]
-pub struct ExportWatches(Mutex<HashMap<ExportWatch, watch::Sender<bool>>>);
+pub struct ExportWatches(Mutex<HashMap<WatchKey, watch::Sender<bool>>>);
 
 impl ExportWatches {
-    pub fn subscribe(&self, key: ExportWatch) -> watch::Receiver<bool> {
+    pub fn subscribe(&self, key: WatchKey) -> watch::Receiver<bool> {
         let mut signals = self.0.lock();
         // Drop unused signals before the map would grow.
         if signals.len() == signals.capacity() {
@@ -32,13 +32,13 @@ impl ExportWatches {
         signals.entry(key).or_default().subscribe()
     }
 
-    pub fn close(&self, key: &ExportWatch) {
+    pub fn close(&self, key: &WatchKey) {
         if let Some(sender) = self.0.lock().remove(key) {
             sender.send_replace(true);
         }
     }
 
-    pub fn close_matching(&self, predicate: impl Fn(&ExportWatch) -> bool) {
+    pub fn close_matching(&self, predicate: impl Fn(&WatchKey) -> bool) {
         for (_, sender) in self.0.lock().extract_if(|key, _| predicate(key)) {
             sender.send_replace(true);
         }

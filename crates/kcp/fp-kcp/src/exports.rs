@@ -11,8 +11,10 @@ use fp_schema::ResourceInfo;
 use parking_lot::{Mutex, RwLock};
 
 use crate::api::{self, ApiExportSpec};
+use crate::claim_labels::LabelKeys;
+use crate::claims::{self, Verbs};
+use crate::hash;
 use crate::resolver::ShardResolver;
-use crate::{claims, hash};
 
 /// The parts of an APIExport that requests depend on.
 pub struct Export {
@@ -20,8 +22,7 @@ pub struct Export {
     pub name: Arc<str>,
     /// The value of the export label on its bindings.
     pub label: Arc<str>,
-    /// The key of the label on the objects that it has claimed.
-    pub claim_label: String,
+    pub label_keys: LabelKeys,
     pub identity: Option<Identity>,
     /// Whether the export has a maximal permission policy.
     pub has_policy: bool,
@@ -35,7 +36,7 @@ pub struct Export {
 #[derive(PartialEq)]
 pub struct RequestedClaim {
     pub table: TableId,
-    pub verbs: Vec<String>,
+    pub verbs: Verbs,
 }
 
 #[derive(Clone)]
@@ -53,14 +54,21 @@ impl Export {
         let object = entry.pick(&[&["spec"], &["status", "identityHash"]]);
         let spec: ApiExportSpec = api::parse_field(&object, "spec");
         let stored = spec.resources.iter().filter(|resource| resource.is_crd());
-        // If a resource is claimed twice, the first claim wins.
-        let claims = spec.permission_claims.into_iter().rev().filter_map(|claim| {
-            let table = claims::claimed_table(&claim)?;
-            Some((table.gr.clone(), RequestedClaim { table, verbs: claim.verbs }))
-        });
+        let mut claims = BTreeMap::new();
+        for claim in &spec.permission_claims {
+            let Some(table) = claims::claimed_table(claim) else { continue };
+            let first = claims
+                .entry(table.gr.clone())
+                .or_insert(RequestedClaim { table: table.clone(), verbs: Verbs::default() });
+            // A resource can only be served under one identity, so the first one wins.
+            if first.table == table {
+                first.verbs = first.verbs.with(&claim.verbs);
+            }
+        }
+        let label = hash::export_label(&cluster, &name);
         Self {
-            label: hash::export_label(&cluster, &name).into(),
-            claim_label: hash::claim_label_key(&cluster, &name),
+            label_keys: LabelKeys::new(&label),
+            label: label.into(),
             cluster,
             name,
             identity: object.text(&["status", "identityHash"]).and_then(Identity::parse),
@@ -68,7 +76,7 @@ impl Export {
             schemas: stored
                 .map(|r| (Gr::new(&r.group, &r.name), r.schema.as_str().into()))
                 .collect(),
-            claims: claims.collect(),
+            claims,
             definitions: Mutex::default(),
         }
     }
@@ -79,8 +87,8 @@ impl Export {
     }
 
     /// Returns whether the export claims a verb on a resource.
-    pub fn requests(&self, gr: &Gr, verb: &str) -> bool {
-        self.claims.get(gr).is_some_and(|claim| claims::includes_verb(&claim.verbs, verb))
+    pub fn claims_verb(&self, gr: &Gr, verb: &str) -> bool {
+        self.claims.get(gr).is_some_and(|claim| claim.verbs.contains(verb))
     }
 
     /// Returns whether the export defines the objects in a table.

@@ -77,11 +77,6 @@ pub fn export_label(cluster: &ClusterName, export: &str) -> String {
     base62_sha224(&format!("{cluster}:{export}"))
 }
 
-/// Returns the label key that marks objects claimed by `export` in `cluster`.
-pub fn claim_label_key(cluster: &ClusterName, export: &str) -> String {
-    format!("{}{}", crate::names::CLAIM_LABEL_PREFIX, export_label(cluster, export))
-}
-
 /// Returns the value of a claim label, which is a hash of the claim without verbs and selectors.
 pub fn claim_label_value(group: &str, resource: &str, identity: &str) -> String {
     // kcp hashes the Go JSON encoding of its struct, which omits empty strings but not nil verbs.

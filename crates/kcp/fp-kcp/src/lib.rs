@@ -10,6 +10,7 @@ pub mod assets;
 pub mod authorizer;
 pub mod bootstrap;
 pub mod bound;
+pub mod claim_labels;
 pub mod claims;
 pub mod clusters;
 pub mod conditions;

@@ -67,6 +67,8 @@ pub const PHASE_LABEL: &str = "tenancy.kcp.io/phase";
 pub const INITIALIZER_LABEL_PREFIX: &str = "initializer.internal.kcp.io/";
 pub const TERMINATOR_LABEL_PREFIX: &str = "terminator.internal.kcp.io/";
 pub const CLAIM_LABEL_PREFIX: &str = "claimed.internal.apis.kcp.io/";
+/// Accompanies a claim label if the claim lacks `watch`. Its value is `list` or `none`.
+pub const UNWATCHED_LABEL_PREFIX: &str = "unwatched.internal.apis.kcp.io/";
 /// On an APIBinding: the hash of its export.
 pub const EXPORT_LABEL: &str = "internal.apis.kcp.io/export";
 pub const REGION_LABEL: &str = "region";

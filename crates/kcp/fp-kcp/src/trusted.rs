@@ -108,6 +108,7 @@ pub const RULES: &[Rule] = &[
     rule(ALL_RESOURCES, TrustedKey::Annotation(names::CLUSTER), ValueSource::StorageKey),
     rule(ALL_RESOURCES, TrustedKey::Annotation(names::PATH), ValueSource::Admission),
     rule(ALL_RESOURCES, TrustedKey::Labels(names::CLAIM_LABEL_PREFIX), ValueSource::Admission),
+    rule(ALL_RESOURCES, TrustedKey::Labels(names::UNWATCHED_LABEL_PREFIX), ValueSource::Admission),
     // A LogicalCluster defines its workspace, yet that workspace's administrators can write the
     // object.
     rule(LOGICAL_CLUSTERS, TrustedKey::Annotation(names::PATH), SERVER),

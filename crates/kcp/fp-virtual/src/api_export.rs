@@ -4,7 +4,7 @@
 //! | Resource    | Visible objects                                               |
 //! |-------------|---------------------------------------------------------------|
 //! | exported    | all that are stored under the export's identity               |
-//! | claimed     | those selected by an accepted claim that allows the verb, now |
+//! | claimed     | those that a currently accepted claim selects for this verb   |
 //! | APIBindings | the export's own, which are read-only unless they are claimed |
 //!
 //! Source: kcp's `pkg/virtual/apiexport`.
@@ -64,14 +64,15 @@ pub fn workspace(shard: Arc<Surface>, informer: &Informer, indexes: &Indexes) ->
 fn restrict(surface: &mut Surface, objects: ClaimedObjects) {
     let (consumers, export) =
         (objects.shared.indexes.consumers.clone(), objects.export.label.clone());
-    let search = Search::Within(Box::new(move || consumers.of(&export)));
+    let search = Search::Within(Box::new(move || consumers.clusters_bound_to(&export)));
     let objects = Arc::new(objects);
     surface.backend = Arc::new(FilteredBackend {
         inner: surface.backend.clone(),
         filter: objects.clone(),
         search,
     });
-    // A provider has no roles in the workspace. As in kcp, a claim on RBAC lets it grant any.
+    // A provider has no roles in the workspace. As in kcp, a claim on RBAC lets it grant any
+    // permission.
     surface.admission.0.retain(|plugin| plugin.name() != rbac_escalation::PLUGIN);
     surface.admission.0.insert(0, Arc::new(WithinClaims(objects)));
 }

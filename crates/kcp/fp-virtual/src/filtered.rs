@@ -16,9 +16,14 @@ use fp_schema::ResourceInfo;
 pub trait Filter: Send + Sync + 'static {
     fn is_visible(&self, entry: &Entry) -> bool;
 
-    /// Translates a change for a watch. An error ends the watch.
-    fn translate(&self, change: Change) -> Result<Option<Change>, Error> {
-        Ok(visible_change(change, &|entry| self.is_visible(entry)))
+    /// Translates a change for a watch.
+    fn translate(&self, change: Change) -> Option<Change> {
+        visible_change(change, &|entry| self.is_visible(entry))
+    }
+
+    /// See [`Watch::wake_only_for`].
+    fn label_terms(&self) -> Vec<Arc<str>> {
+        Vec::new()
     }
 
     /// Returns the revision before which a watch cannot resume, because the filter was different.
@@ -38,7 +43,7 @@ pub type Clusters = Box<dyn Fn() -> Vec<ClusterName> + Send + Sync>;
 pub enum Search {
     /// In the request's scope.
     Scope,
-    /// In those of these clusters that are in the request's scope.
+    /// In these clusters, limited to the request's scope.
     Within(Clusters),
     /// In these clusters, whatever the request's scope. Such a list has a single page, because a
     /// continue token must stay within the scope.
@@ -179,7 +184,8 @@ impl Backend for FilteredBackend {
         {
             return Err(Error::Compacted { requested, oldest });
         }
-        let inner = self.inner.watch(self.searched(collection), from).await?;
+        let mut inner = self.inner.watch(self.searched(collection), from).await?;
+        inner.wake_only_for(self.filter.label_terms());
         Ok(Box::new(FilteredWatch { inner, filter: self.filter.clone() }))
     }
 }
@@ -190,12 +196,10 @@ impl Watch for FilteredWatch {
         // A long run of hidden changes must not occupy the thread.
         tokio::task::consume_budget().await;
         let items = self.inner.next().await?.into_iter().filter_map(|item| match item {
-            WatchItem::Change(change) => {
-                Some(self.filter.translate(change).transpose()?.map(WatchItem::Change))
-            }
-            other => Some(Ok(other)),
+            WatchItem::Change(change) => self.filter.translate(change).map(WatchItem::Change),
+            other => Some(other),
         });
-        items.collect()
+        Ok(items.collect())
     }
 
     fn is_behind(&self) -> bool {
@@ -226,9 +230,9 @@ pub fn visible_change(change: Change, is_visible: &dyn Fn(&Entry) -> bool) -> Op
 }
 
 /// Reports the deletion of `last` at `revision`, with `object` as its content.
-pub fn deletion(last: &Entry, object: Object, revision: Revision) -> Change {
+pub fn deletion(last: &Arc<Entry>, object: Object, revision: Revision) -> Change {
     let json = json::to_vec(&fp_verbs::view::with_revision(object, revision));
     let entry =
         Entry::new(last.key.clone(), revision, json.into(), last.labels.clone(), last.deleting);
-    Change { kind: ChangeKind::Deleted, entry: Arc::new(entry), old: None }
+    Change { kind: ChangeKind::Deleted, entry: Arc::new(entry), old: Some(last.clone()) }
 }

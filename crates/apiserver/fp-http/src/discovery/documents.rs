@@ -149,8 +149,8 @@ impl ClusterApis {
             });
             let is_listed =
                 |sub: &SubResource<'_>| !self.is_virtual || matches!(sub.name, "status" | "scale");
-            let has_verbs =
-                !self.is_virtual || !info.verbs.contains(&"list") || info.verbs.contains(&"update");
+            let is_read_only = info.verbs.contains(&"list") && !info.verbs.contains(&"update");
+            let has_verbs = !(self.is_virtual && is_read_only);
             for sub in subresources(info, version_info).into_iter().filter(is_listed) {
                 resources.push(ApiResource {
                     name: format!("{}/{}", info.gr.resource, sub.name),

@@ -41,9 +41,8 @@ impl Projection {
     pub async fn event(&self, change: &Change) -> Result<Option<WatchEvent>, Status> {
         let entry = &change.entry;
         let was_selected = match (&change.old, change.kind) {
-            (_, ChangeKind::Deleted) => self.selects(entry).await?,
             (Some(old), _) => self.selects(old).await?,
-            (None, ChangeKind::Modified) => self.selects(entry).await?,
+            (None, ChangeKind::Modified | ChangeKind::Deleted) => self.selects(entry).await?,
             (None, ChangeKind::Added) => false,
         };
         let is_selected = change.kind != ChangeKind::Deleted && self.selects(entry).await?;

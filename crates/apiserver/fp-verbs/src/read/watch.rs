@@ -55,7 +55,7 @@ pub async fn watch(resolved: ResolvedRequest<'_>, query: &Query) -> Result<Respo
         Selection::parse(resolved.info, resolved.version, options.labels, options.fields)?;
     let cluster_closed =
         resolved.surface.directory.watch_stop_signal(resolved.scope, &resolved.info.gr);
-    let definition_changed =
+    let resolver_closed =
         resolved.surface.resolver.watch_stop_signal(resolved.scope, resolved.info);
     let started = start_watch(selection.narrow(resolved), &options).await;
     let source = match started {
@@ -81,7 +81,7 @@ pub async fn watch(resolved: ResolvedRequest<'_>, query: &Query) -> Result<Respo
         next_bookmark: now + BOOKMARK_INTERVAL,
         deadline: now + timeout,
         cluster_closed,
-        definition_changed,
+        resolver_closed,
     };
     Ok(Response::Watch(WatchResponse {
         info: resolved.info.clone(),
@@ -145,9 +145,9 @@ struct EventStream {
     has_unsent_events: bool,
     next_bookmark: Instant,
     deadline: Instant,
-    /// The watch closes when this signal or `definition_changed` becomes true.
+    /// The watch closes when this signal or `resolver_closed` becomes true.
     cluster_closed: Option<Receiver<bool>>,
-    definition_changed: Option<Receiver<bool>>,
+    resolver_closed: Option<Receiver<bool>>,
 }
 
 /// The reason why the watch woke up.
@@ -186,7 +186,7 @@ impl WatchEvents for EventStream {
                         () = wait_for_signal(&mut self.cluster_closed) => WakeReason::Close,
                         items = next => WakeReason::Items(items),
                         // Deliver pending events before closing because of a definition change.
-                        () = wait_for_signal(&mut self.definition_changed) => WakeReason::Close,
+                        () = wait_for_signal(&mut self.resolver_closed) => WakeReason::Close,
                         () = tokio::time::sleep_until(wake_at) => {
                             if Instant::now() >= self.deadline { WakeReason::Close } else { WakeReason::Bookmark }
                         }

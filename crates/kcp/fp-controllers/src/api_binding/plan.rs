@@ -11,7 +11,7 @@ use std::time::Duration;
 use fp_base::{ClusterName, Gr};
 use fp_kcp::api::{self, ApiExportSpec, ResourceLock};
 use fp_kcp::conditions::{self, Condition};
-use fp_kcp::names::{self, condition, system};
+use fp_kcp::names::{condition, system};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use serde_json::json;
@@ -21,7 +21,7 @@ use super::{claims, conflict};
 use crate::action::{self, Action, Plan};
 use crate::context::{cluster_scoped, gvr};
 
-/// The interval at which to check whether the objects under an old identity have been deleted.
+/// The interval at which to check whether stranded objects have been deleted.
 const STRANDED_RECHECK: Duration = Duration::from_secs(10);
 
 /// The current state of an exported resource.
@@ -36,6 +36,12 @@ pub struct ExportedResource {
     pub crd: Option<Arc<Object>>,
 }
 
+/// A bound resource whose objects would become unreachable if the binding followed its export.
+pub enum Stranded {
+    Identity(Gr),
+    Scope(Gr),
+}
+
 /// A binding and the objects that it refers to.
 pub struct Binding<'a> {
     pub object: &'a Object,
@@ -44,8 +50,7 @@ pub struct Binding<'a> {
     pub exported: &'a [ExportedResource],
     /// The definitions that the cluster already serves.
     pub others: &'a conflict::ExistingDefinitions,
-    /// A bound resource that has objects under an identity that the export no longer has.
-    pub stranded: Option<Gr>,
+    pub stranded: Option<Stranded>,
 }
 
 /// The inputs of a reconcile: all bindings of one cluster, and its LogicalCluster.
@@ -173,10 +178,10 @@ impl BindingPlanner<'_, '_> {
         if !own_claims.iter().any(api::PermissionClaim::is_accepted) {
             self.set(Condition::new_true(condition::PERMISSION_CLAIMS_APPLIED));
         }
-        for (key, _) in extra_annotations(self.binding.object) {
+        for (key, _) in api::extra_annotations(self.binding.object) {
             self.new.remove_at(&["metadata", "annotations", key]);
         }
-        for (key, value) in extra_annotations(export) {
+        for (key, value) in api::extra_annotations(export) {
             self.new.set_annotation(key, value);
         }
     }
@@ -212,13 +217,16 @@ impl BindingPlanner<'_, '_> {
                 format!("APIExport {path}|{} is missing status.identityHash", reference.name);
             return self.set_export_invalid("MissingIdentityHash", "Warning", message);
         }
-        // kcp switches to the new identity, which makes the consumer's objects disappear.
-        if let Some(resource) = &self.binding.stranded {
+        if let Some(stranded) = &self.binding.stranded {
+            let (reason, property, resource) = match stranded {
+                Stranded::Identity(resource) => ("IdentityChanged", "identity", resource),
+                Stranded::Scope(resource) => ("ScopeChanged", "scope", resource),
+            };
             let message = format!(
-                "APIExport {path}|{} has a new identity, but {resource} still has objects under the old one. Ask its owner to restore the identity secret, or delete the objects",
+                "APIExport {path}|{} has changed the {property} of {resource}, which would hide the existing objects. Ask its owner to change it back, or delete the objects",
                 reference.name
             );
-            return self.set_export_invalid("IdentityChanged", "Error", message);
+            return self.set_export_invalid(reason, "Error", message);
         }
         let status = self.new.map_mut(&["status"]);
         status.insert("apiExportClusterName".into(), export_cluster.as_str().into());
@@ -268,7 +276,8 @@ impl BindingPlanner<'_, '_> {
             let (Some(schema), Some(gr)) = (&exported.schema, group_resource(exported)) else {
                 continue;
             };
-            if skipped.contains_key(&gr) {
+            // The conflict check has the clearer message for a CRD.
+            if skipped.get(&gr).is_some_and(|lock| !lock.crd) {
                 continue;
             }
             if let Some(message) = conflict::check(
@@ -283,6 +292,9 @@ impl BindingPlanner<'_, '_> {
                     format!("Unable to bind APIs: {message}"),
                 );
                 return;
+            }
+            if skipped.contains_key(&gr) {
+                continue;
             }
             if let Some(error) = self.snapshot.rejected_crds.get(schema.uid()) {
                 let message =
@@ -374,13 +386,6 @@ impl BindingPlanner<'_, '_> {
     }
 }
 
-fn extra_annotations(object: &Object) -> impl Iterator<Item = (&str, &str)> {
-    let all =
-        object.at(&["metadata", "annotations"]).and_then(Value::as_object).into_iter().flatten();
-    all.filter(|(key, _)| key.starts_with(names::EXTRA_PREFIX))
-        .filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
-}
-
 fn strings(list: Option<&Value>) -> Vec<String> {
     list.and_then(Value::as_array)
         .into_iter()
@@ -390,7 +395,7 @@ fn strings(list: Option<&Value>) -> Vec<String> {
         .collect()
 }
 
-fn group_plural(schema: &Object) -> (&str, &str) {
+pub fn group_plural(schema: &Object) -> (&str, &str) {
     let text = |path: &[&str]| schema.text(path).unwrap_or("");
     (text(&["spec", "group"]), text(&["spec", "names", "plural"]))
 }

@@ -96,7 +96,11 @@ fn verify_identity(s: &ApiExportSnapshot<'_>, key: Option<&[u8]>, new: &mut Obje
         )
     };
     let outcome = match key.map(hash::identity_hash) {
-        None => invalid("identity secret is missing or has no data key".into()),
+        None if s.secret.is_some() => invalid("secret is missing data.key".into()),
+        None => invalid(format!(
+            "secrets {:?} not found",
+            new.text(&["spec", "identity", "secretRef", "name"]).unwrap_or("")
+        )),
         Some(hash) if recorded.is_empty() || recorded == hash => {
             new.map_mut(&["status"]).insert("identityHash".into(), hash.into());
             Condition::new_true(condition::IDENTITY_VALID)

@@ -17,28 +17,51 @@ use crate::action::{self, Plan};
 use crate::context::{cluster_scoped, gvr};
 
 /// The reason why some objects still have the wrong labels.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub enum Unfinished {
     InProgress,
     Failed(String),
 }
 
 /// The tables that still need work.
-pub type Progress = BTreeMap<TableId, Unfinished>;
+pub type UnfinishedTables = BTreeMap<TableId, Unfinished>;
 
-pub fn plan(cluster: &ClusterName, bindings: &[Object], progress: &Progress, now: &str) -> Plan {
-    let update = |binding| {
-        action::update(
-            cluster_scoped(cluster, gvr::api_bindings()),
-            binding,
-            with_status(binding, progress, now)?,
-        )
-    };
-    Plan::none().then(bindings.iter().filter_map(update).collect())
+/// Reports that new claims on the `large` tables are in progress. It never marks one as applied.
+pub fn announce(
+    cluster: &ClusterName,
+    binding: &Object,
+    large: &UnfinishedTables,
+    now: &str,
+) -> Plan {
+    let spec: ApiBindingSpec = api::parse_field(binding, "spec");
+    let applied = api::parse_field::<ApiBindingStatus>(binding, "status").applied_permission_claims;
+    let pending =
+        spec.permission_claims.iter().filter(|claim| claim.is_accepted() && !claim.is_in(&applied));
+    let pending: UnfinishedTables = pending
+        .filter_map(claims::claimed_table)
+        .map(|table| (table, Unfinished::InProgress))
+        .collect();
+    let has_failed =
+        conditions::get(binding, PERMISSION_CLAIMS_APPLIED).is_some_and(|c| c.severity == "Error");
+    if has_failed || !pending.keys().any(|table| large.contains_key(table)) {
+        return Plan::none();
+    }
+    report(cluster, binding, &pending, now)
+}
+
+pub fn report(
+    cluster: &ClusterName,
+    binding: &Object,
+    tables: &UnfinishedTables,
+    now: &str,
+) -> Plan {
+    let target = cluster_scoped(cluster, gvr::api_bindings());
+    let update =
+        with_status(binding, tables, now).and_then(|new| action::update(target, binding, new));
+    update.map(Plan::one).unwrap_or_default()
 }
 
 /// Returns `None` until the binding controller has recorded the export's claims.
-fn with_status(binding: &Object, progress: &Progress, now: &str) -> Option<Object> {
+fn with_status(binding: &Object, tables: &UnfinishedTables, now: &str) -> Option<Object> {
     binding.text(&["status", "apiExportClusterName"])?;
     let spec: ApiBindingSpec = api::parse_field(binding, "spec");
     let status: ApiBindingStatus = api::parse_field(binding, "status");
@@ -54,7 +77,14 @@ fn with_status(binding: &Object, progress: &Progress, now: &str) -> Option<Objec
         {
             continue;
         }
-        match claims::claimed_table(claim).and_then(|table| progress.get_key_value(&table)) {
+        let unfinished =
+            claims::claimed_table(claim).and_then(|table| tables.get_key_value(&table));
+        // Another claim on the same table may be the one in progress.
+        let is_done = |state: &Unfinished| {
+            matches!(state, Unfinished::InProgress)
+                && claim.is_in(&status.applied_permission_claims)
+        };
+        match unfinished.filter(|(_, state)| !is_done(state)) {
             None => {
                 let mut given = given.as_object()?.clone();
                 given.remove("state");
@@ -104,8 +134,8 @@ mod tests {
             (Some(Unfinished::Failed("too large".into())), "InternalError", Value::Null),
         ] {
             let table = TableId { gr: Gr::new("", "secrets"), segment: Segment::Builtin };
-            let progress = Progress::from_iter(unfinished.map(|state| (table, state)));
-            let new = with_status(binding.as_object().unwrap(), &progress, "").unwrap();
+            let tables = UnfinishedTables::from_iter(unfinished.map(|state| (table, state)));
+            let new = with_status(binding.as_object().unwrap(), &tables, "").unwrap();
             assert_eq!(conditions::list(&new)[0].reason, reason);
             assert_eq!(new["status"]["appliedPermissionClaims"], applied);
         }

@@ -1,6 +1,8 @@
 //! The default APIBindings of a workspace's types. They are created during initialization, and kept
 //! up to date for types whose lifecycle is `Maintain`.
 
+use std::collections::HashSet;
+
 use fp_base::ClusterName;
 use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
 use fp_kcp::conditions::{self, Condition};
@@ -151,11 +153,12 @@ fn ensure(
     let reference = json!({"export": {"path": binding.export.path, "name": binding.export.export}});
     new.map_mut(&["spec"]).insert("reference".into(), reference);
     let requested = api::parse_field::<ApiExportSpec>(export, "spec").permission_claims;
-    claims::set_list(
-        &mut new,
-        ["spec", "permissionClaims"],
-        requested.iter().map(accept_claim).collect(),
-    );
+    let existing = api::parse_field::<api::ApiBindingSpec>(&new, "spec").permission_claims;
+    let rejected: HashSet<_> =
+        existing.iter().filter(|claim| !claim.is_accepted()).map(PermissionClaim::key).collect();
+    let decided =
+        requested.iter().map(|claim| binding_claim(claim, rejected.contains(&claim.key())));
+    claims::set_list(&mut new, ["spec", "permissionClaims"], decided.collect());
     let target = cluster_scoped(cluster, gvr::api_bindings());
     match old {
         Some(old) => action::update(target, old, new),
@@ -163,14 +166,14 @@ fn ensure(
     }
 }
 
-/// Converts an export's permission claim into an accepted claim for a default binding.
-fn accept_claim(claim: &PermissionClaim) -> Value {
+/// Converts an export's claim for a default binding. It is accepted unless a user has rejected it.
+fn binding_claim(claim: &PermissionClaim, is_rejected: bool) -> Value {
     json!({
         "group": claim.group,
         "resource": claim.resource,
         "identityHash": claim.identity_hash,
         "verbs": claim.verbs,
         "selector": claim.default_selector.clone().unwrap_or_else(|| json!({"matchAll": true})),
-        "state": "Accepted",
+        "state": if is_rejected { "Rejected" } else { "Accepted" },
     })
 }

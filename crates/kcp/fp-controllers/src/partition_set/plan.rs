@@ -119,3 +119,20 @@ fn replace(cluster: &ClusterName, existing: &[Object], mut desired: Vec<Value>) 
     writes.extend(desired.into_iter().map(|new| action::create(target(), new)));
     writes
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_selector_keeps_the_partitions() {
+        let set = json!({"spec": {"shardSelector": {"matchLabels": {"%": ""}}}});
+        let writes =
+            plan(&ClusterName::root(), set.as_object().unwrap(), &[Object::new()], &[], "")
+                .stages
+                .concat();
+        let [Action::Update { object, .. }] = &writes[..] else { panic!("{writes:?}") };
+        let reasons: Vec<_> = conditions::list(object).into_iter().map(|c| c.reason).collect();
+        assert_eq!(reasons, ["InvalidSelector", "ErrorGeneratingPartitions"]);
+    }
+}

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use fp_admission::{Attributes, Plugin};
 use fp_object::field::FieldError;
+use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value, json};
 
 use super::errors::forbidden;
-use crate::claims;
 use crate::consumers::Consumers;
 use crate::names::group;
+use crate::{claim_labels, claims, conversion};
 
 /// The maximum JSON size of the claims of one export or binding.
 const CLAIMS_BYTES_MAX: usize = 32 << 10;
@@ -28,7 +29,7 @@ impl Plugin for PermissionClaims {
 
     async fn mutate(&self, attributes: &Attributes<'_>, object: &mut Object) -> Result<(), Status> {
         let table = claims::table_of(attributes.info);
-        claims::set_labels(&table.gr, &self.0.claims_on(attributes.cluster, &table), object);
+        claim_labels::set(&table.gr, &self.0.claims_on(attributes.cluster, &table), object);
         Ok(())
     }
 
@@ -41,8 +42,7 @@ impl Plugin for PermissionClaims {
         if !attributes.is(group::APIS, "apibindings") && !attributes.is(group::APIS, "apiexports") {
             return Ok(());
         }
-        let (old, new) =
-            (claims::written(attributes, attributes.old), claims::written(attributes, object));
+        let (old, new) = (spec_claims(attributes, attributes.old), spec_claims(attributes, object));
         let reject = |message| {
             Err(forbidden(
                 attributes,
@@ -66,4 +66,9 @@ impl Plugin for PermissionClaims {
         }
         Ok(())
     }
+}
+
+fn spec_claims(attributes: &Attributes<'_>, object: Option<&Object>) -> Value {
+    let stored = object.map(|object| conversion::as_stored(attributes, object));
+    stored.and_then(|stored| stored.at(&["spec", "permissionClaims"]).cloned()).unwrap_or_default()
 }

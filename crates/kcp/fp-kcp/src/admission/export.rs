@@ -13,13 +13,15 @@ use fp_object::{Object, Value};
 use super::binding;
 use super::errors::forbidden;
 use crate::api::{self, ApiExportSpec};
-use crate::names::group;
+use crate::names::{self, group};
 use crate::{claims, conversion};
 
 pub struct ApiExport;
 
 /// The maximum number of resources in an export. Reconciling a binding processes all of them.
 const RESOURCES_MAX: usize = 2_000;
+/// The maximum size of the annotations that are copied to every binding.
+const EXTRA_BYTES_MAX: usize = 16 << 10;
 
 #[async_trait]
 impl Plugin for ApiExport {
@@ -36,8 +38,21 @@ impl Plugin for ApiExport {
             return Ok(());
         };
         let reject = |error: FieldError| forbidden(attributes, Some(object), error);
-        let n_resources = n_resources(object);
-        let grows = attributes.old.is_none_or(|old| self::n_resources(old) < n_resources);
+        if extra_bytes(object) > EXTRA_BYTES_MAX.max(attributes.old.map_or(0, extra_bytes)) {
+            let message = format!(
+                "those that start with {} must not exceed {EXTRA_BYTES_MAX} bytes in total",
+                names::EXTRA_PREFIX
+            );
+            return Err(reject(FieldError::forbidden("metadata.annotations", message)));
+        }
+        let count = |export| {
+            conversion::as_stored(attributes, export)
+                .at(&["spec", "resources"])
+                .and_then(Value::as_array)
+                .map_or(0, Vec::len)
+        };
+        let n_resources = count(object);
+        let grows = attributes.old.is_none_or(|old| count(old) < n_resources);
         if n_resources > RESOURCES_MAX && grows {
             return Err(reject(FieldError::too_many("spec.resources", n_resources, RESOURCES_MAX)));
         }
@@ -58,11 +73,8 @@ impl Plugin for ApiExport {
     }
 }
 
-/// Counts the resources of an export in either API version.
-fn n_resources(export: &Object) -> usize {
-    let list =
-        |name: &str| export.at(&["spec", name]).and_then(Value::as_array).map_or(0, Vec::len);
-    list("resources") + list("latestResourceSchemas")
+fn extra_bytes(export: &Object) -> usize {
+    api::extra_annotations(export).map(|(key, value)| key.len() + value.len()).sum()
 }
 
 fn validate_export(export: &Object) -> Option<FieldError> {

@@ -51,13 +51,19 @@ fn is_exempt(attributes: &Attributes<'_>, object: &Object) -> bool {
         // roles.
         let aggregates =
             attributes.is(group::RBAC, "clusterroles") && object.contains_key("aggregationRule");
-        // Neither is labelling, which adds a label per claim to any number of objects.
+        // Adding claim labels is not exempt either, because it can enlarge every object.
         let adds_labels = attributes.old.is_some_and(|old| {
             n_claim_labels(old) < n_claim_labels(object)
                 && old.get("status") == object.get("status")
                 && old.finalizers() == object.finalizers()
         });
-        return !(aggregates || adds_labels) || attributes.cluster.is_system();
+        // Likewise, one change to a tenant's export can enlarge all its bindings.
+        let copies_export = attributes.is(group::APIS, "apibindings")
+            && !object.is_deleting()
+            && object
+                .text(&["status", "apiExportClusterName"])
+                .is_some_and(|cluster| cluster != "root");
+        return !(aggregates || adds_labels || copies_export) || attributes.cluster.is_system();
     }
     // A roll probes the new slot by creating a workspace.
     attributes.user.in_group(groups::ADMIN) && attributes.is(group::TENANCY, "workspaces")

@@ -361,7 +361,11 @@ async fn bindings() {
         crate::hash::export_label(&acme, "gadgets")
     );
     assert_eq!(
-        created["metadata"]["labels"][crate::hash::claim_label_key(&acme, "gadgets")],
+        created["metadata"]["labels"][format!(
+            "{}{}",
+            names::CLAIM_LABEL_PREFIX,
+            crate::hash::export_label(&acme, "gadgets")
+        )],
         crate::hash::reflexive_claim_value()
     );
     assert_eq!(created["metadata"]["finalizers"], json!([names::API_BINDING_FINALIZER]));
@@ -716,6 +720,7 @@ async fn invalid_updates_of_bindings_and_exports() {
     let cases = json!({
         "failed to decode overhanging resource schemas": annotated(RESOURCE_SCHEMAS, "{"),
         "duplicate resource schema": annotated(RESOURCE_SCHEMAS, r#"[{"schema":"a"},{"schema":"a"}]"#),
+        "must not exceed 16384 bytes": annotated("extra.apis.kcp.io/x", &"x".repeat(20_000)),
         "must have at most 2000 items": {"spec": {"resources": vec![json!({}); 2001]}},
     });
     check_updates("apiexports.apis.kcp.io", json!({"metadata": {"name": "e"}}), cases).await;

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use fp_admission::{Attributes, Operation, Plugin};
 use fp_base::ClusterScope;
 use fp_kcp::admission::forbidden;
-use fp_kcp::api::PermissionClaim;
+use fp_kcp::api::{ApiBindingSpec, PermissionClaim};
 use fp_kcp::claims::{self, AcceptedClaim};
+use fp_kcp::conversion;
 use fp_kcp::names::{self, group};
 use fp_object::Object;
 use fp_object::meta::Meta;
@@ -76,26 +77,23 @@ impl WithinClaims {
         self.0.claims(attributes.cluster, verb)
     }
 
-    /// Stops a provider with a claim on APIBindings from accepting claims that it does not hold.
-    /// Otherwise, that one claim would give it the whole workspace.
+    /// Stops a provider with a claim on APIBindings from accepting claims. It could otherwise take
+    /// the whole workspace, or copy its claims to another binding to survive a revocation.
     async fn check_accepted_claims(
         &self,
         attributes: &Attributes<'_>,
         binding: &Object,
     ) -> Result<(), Status> {
         let shared = &self.0.shared;
-        let export: Arc<str> = binding.label(names::EXPORT_LABEL).unwrap_or_default().into();
-        let name: Arc<str> = attributes.name.into();
-        let held = shared.indexes.consumers.claims(attributes.cluster, |claim| {
-            claim.export == self.0.export.label || (claim.binding == name && claim.export == export)
-        });
-        let written: Vec<PermissionClaim> =
-            serde_json::from_value(claims::written(attributes, Some(binding))).unwrap_or_default();
-        let mut accepted =
-            written.into_iter().filter_map(|claim| AcceptedClaim::new(&name, &export, claim));
-        let Some(extra) = accepted.find(|claim| !held.iter().any(|held| held.covers(claim))) else {
+        let old = attributes
+            .old
+            .filter(|old| old.label(names::EXPORT_LABEL) == binding.label(names::EXPORT_LABEL));
+        let before = old.and_then(|old| accepted_claims(attributes, old)).unwrap_or_default();
+        if accepted_claims(attributes, binding)
+            .is_some_and(|after| after.iter().all(|claim| claim.is_in(&before)))
+        {
             return Ok(());
-        };
+        }
         // A caller who may create bindings in the workspace itself gains nothing here.
         let scope = ClusterScope::One(attributes.cluster.clone());
         let direct = fp_auth::Attributes::for_resource(
@@ -107,14 +105,19 @@ impl WithinClaims {
         if shared.authorizer.authorize(&direct).await.allowed() {
             return Ok(());
         }
-        let message = format!(
-            "cannot accept a claim on {} that goes beyond the claims accepted for this APIExport",
-            extra.table.gr
-        );
+        let message = "only the users of this workspace can accept permission claims";
         Err(forbidden(attributes, Some(binding), message))
     }
 }
 
 fn selects(claims: &[Arc<AcceptedClaim>], object: &Object) -> bool {
     claims.iter().any(|claim| claim.selector.matches_object(object))
+}
+
+/// Returns `None` if the claims are malformed.
+fn accepted_claims(attributes: &Attributes<'_>, binding: &Object) -> Option<Vec<PermissionClaim>> {
+    let spec: ApiBindingSpec =
+        serde_json::from_value(conversion::as_stored(attributes, binding).get("spec")?.clone())
+            .ok()?;
+    Some(spec.permission_claims.into_iter().filter(PermissionClaim::is_accepted).collect())
 }

@@ -9,7 +9,6 @@ use fp_kcp::exports::Export;
 use fp_kcp::names;
 use fp_object::Object;
 use fp_object::meta::Meta;
-use fp_registry::Error;
 use fp_verbs::request::Verb;
 
 use super::request::Shared;
@@ -30,29 +29,7 @@ impl ClaimedObjects {
     }
 
     fn is_labelled(&self, entry: &Entry) -> bool {
-        entry.label(&self.export.claim_label).is_some()
-    }
-
-    /// Reports that an object is gone after its claim was revoked or narrowed, so that the provider
-    /// drops it from its cache. The event only contains what identifies the object.
-    fn tombstone(&self, last: &Entry, change: &Change) -> Result<Option<Change>, Error> {
-        let (consumers, cluster) = (&self.shared.indexes.consumers, &last.key.cluster);
-        // A claim without `watch` has labels too, but must not reveal any names.
-        let mut current = consumers.claims_on(cluster, &self.table);
-        current.retain(|claim| claim.export == self.export.label);
-        if !self.export.requests(&self.table.gr, "watch")
-            || current.iter().any(|claim| !claim.allows("watch"))
-        {
-            return Ok(None);
-        }
-        let revision = change.revision();
-        match consumers.could_watch(cluster, &self.export.label, &self.table) {
-            Some(could_watch) => {
-                Ok(could_watch.then(|| deletion(last, identifying_fields(last), revision)))
-            }
-            // The claim ended before this process started, so the client has to list again.
-            None => Err(Error::Compacted { requested: last.revision, oldest: revision }),
-        }
+        self.export.label_keys.allow(entry, self.verb.as_str())
     }
 }
 
@@ -71,15 +48,23 @@ impl Filter for ClaimedObjects {
                 .any(|claim| claim.selector.matches(&entry.labels))
     }
 
-    fn translate(&self, change: Change) -> Result<Option<Change>, Error> {
+    /// If an object leaves a claim that has already ended, the provider may no longer read it, but
+    /// must drop it from its cache. It gets a deletion that only identifies the object.
+    fn translate(&self, change: Change) -> Option<Change> {
         let last = match change.kind {
             ChangeKind::Deleted => Some(&change.entry),
             _ => change.old.as_ref().filter(|_| !self.is_labelled(&change.entry)),
         };
-        match (visible_change(change.clone(), &|entry| self.is_visible(entry)), last) {
-            (None, Some(last)) if self.is_labelled(last) => self.tombstone(last, &change),
-            (visible, _) => Ok(visible),
-        }
+        visible_change(change.clone(), &|entry| self.is_visible(entry)).or_else(|| {
+            let last = last.filter(|last| {
+                self.is_labelled(last) && self.export.claims_verb(&self.table.gr, "watch")
+            })?;
+            Some(deletion(last, identifying_fields(last), change.revision()))
+        })
+    }
+
+    fn label_terms(&self) -> Vec<Arc<str>> {
+        vec![self.export.label_keys.claimed.clone(), self.export.label.clone()]
     }
 }
 

@@ -117,7 +117,7 @@ fn check_claim(
     if claims::is_bindings(&table.gr) && READ_VERBS.contains(&verb) {
         return Ok(());
     }
-    if !export.requests(&table.gr, verb) {
+    if !export.claims_verb(&table.gr, verb) {
         return Err("the APIExport does not claim this verb on this resource");
     }
     let is_accepted =

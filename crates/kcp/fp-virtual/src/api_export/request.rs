@@ -32,7 +32,7 @@ impl Shared {
             .indexes
             .consumers
             .claims(cluster, |claim| claim.export == export.label && claim.table == *table);
-        claims.retain(|claim| claim.allows(verb) && export.requests(&table.gr, verb));
+        claims.retain(|claim| claim.verbs.contains(verb) && export.claims_verb(&table.gr, verb));
         claims
     }
 }
@@ -72,6 +72,7 @@ pub struct ProviderRequest {
     pub export: Option<Arc<Export>>,
     /// `None` if the request is not for a resource that the export serves.
     pub access: Option<Access>,
+    pub is_read: bool,
 }
 
 impl ProviderRequest {
@@ -86,7 +87,14 @@ impl ProviderRequest {
             }
             _ => None,
         };
-        Self { shared, export_cluster, export_name: name.to_owned(), export, access }
+        Self {
+            shared,
+            export_cluster,
+            export_name: name.to_owned(),
+            export,
+            access,
+            is_read: request.action.is_read(),
+        }
     }
 
     pub fn current_export(&self) -> Option<Arc<Export>> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use fp_base::{ClusterScope, Gr, Segment};
 use fp_kcp::claims;
-use fp_kcp::export_watches::ExportWatch;
+use fp_kcp::export_watches::WatchKey;
 use fp_kcp::exports::Export;
 use fp_schema::ResourceInfo;
 use fp_verbs::{Resolution, Resolver};
@@ -20,6 +20,7 @@ use crate::single::{READ_VERBS, with_verbs};
 pub struct ExportResolver(pub Arc<ProviderRequest>);
 
 impl ExportResolver {
+    /// Returns the cluster's own definition or, if it has none, the export's.
     fn find(&self, scope: &ClusterScope, group: &str, resource: &str) -> Option<Arc<ResourceInfo>> {
         let (export, shared) = (self.0.export.as_ref()?, &self.0.shared);
         let access = Access::of(export, &claims::stored_gr(group, resource))?;
@@ -28,7 +29,8 @@ impl ExportResolver {
             |export: &Arc<Export>| export.definition(&table.gr, &shared.schemas, resolver);
         let info = match (resolver.resolve(scope, group, resource, None, false).found(), &access) {
             (Some(info), _) => info,
-            (None, _) if scope.one().is_some() => return None,
+            // A cluster that has not bound a claimed resource has no such objects, and gets none.
+            (None, _) if !self.0.is_read => return None,
             (None, Access::Exported(_)) => definition(export)?,
             (None, Access::Claimed(_)) => {
                 shared.indexes.exports.defining(table).iter().find_map(definition)?
@@ -93,7 +95,7 @@ impl Resolver for ExportResolver {
         if scope.one().is_some() && matches!(self.0.access, Some(Access::Exported(_))) {
             return indexes.resolver.watch_stop_signal(scope, info);
         }
-        let key = ExportWatch {
+        let key = WatchKey {
             export: export.label.clone(),
             scope: scope.clone(),
             table: claims::table_of(info),

@@ -111,12 +111,28 @@ impl LabelSelector {
 
     /// Matches a list of labels sorted by key, as stored in the informer.
     pub fn matches(&self, labels: &[(Box<str>, Box<str>)]) -> bool {
+        if self.rules.len() < labels.len() {
+            let find = |key: &str| {
+                labels
+                    .binary_search_by(|(k, _)| (**k).cmp(key))
+                    .ok()
+                    .map(|i| (&*labels[i].0, &*labels[i].1))
+            };
+            return self.matches_all(self.rules.keys().filter_map(|key| find(key)));
+        }
         self.matches_all(labels.iter().map(|(k, v)| (&**k, &**v)))
     }
 
     /// Matches the labels of an object.
     pub fn matches_object(&self, object: &Object) -> bool {
         let labels = object.at(&["metadata", "labels"]).and_then(Value::as_object);
+        if let Some(labels) = labels.filter(|labels| self.rules.len() < labels.len()) {
+            return self.matches_all(
+                self.rules.keys().filter_map(|key| {
+                    Some((key.as_str(), labels.get(key)?.as_str().unwrap_or("")))
+                }),
+            );
+        }
         self.matches_all(
             labels.into_iter().flatten().map(|(k, v)| (k.as_str(), v.as_str().unwrap_or(""))),
         )

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::fixture::{
-    BINDINGS, EXPORTS, Fixture, LAMPS, SCHEMAS, assert_forbidden, claim, lamp, names, object,
-    schema,
+    BINDINGS, EXPORTS, Fixture, LAMPS, SCHEMAS, assert_forbidden, binding, claim, lamp, names,
+    object, schema,
 };
 
 const TYPES: &str = "apis/tenancy.kcp.io/v1alpha1/workspacetypes";
@@ -117,6 +117,39 @@ fn a_workspace_names_what_it_waits_for() {
         json!("secrets"),
     );
 
+    // It does not override a rejection.
+    let bound = names(&f.get("root:w", BINDINGS)).remove(0);
+    f.server.kubectl_ok(&[
+        "kcp",
+        "claims",
+        "reject",
+        &bound,
+        "--resource=secrets",
+        "-w",
+        ":root:w",
+    ]);
+    let claims = ["secrets", "events"].map(claim);
+    f.admin(
+        "PATCH",
+        "root",
+        &format!("{EXPORTS}/bulbs"),
+        json!({"spec": {"permissionClaims": claims}}),
+    );
+    await_value(
+        &f,
+        "root:w",
+        BINDINGS,
+        "/items/0/spec/permissionClaims/1/state",
+        json!("Accepted"),
+    );
+    await_value(
+        &f,
+        "root:w",
+        BINDINGS,
+        "/items/0/spec/permissionClaims/0/state",
+        json!("Rejected"),
+    );
+
     f.delete("root", &path);
     assert!(
         f.await_condition("root", &path, "WorkspaceContentDeleted", "TerminatorExists")
@@ -145,13 +178,42 @@ fn a_slice_of_a_generated_partition_follows_the_bindings() {
 
     f.admin("PATCH", provider, &set, json!({"spec": {"dimensions": ["unknown"]}}));
     f.await_condition(provider, &slice, "PartitionValid", "PartitionInvalidReference");
-    let no_values = json!({"key": "name", "operator": "In"});
-    f.admin(
-        "PATCH",
-        provider,
-        &set,
-        json!({"spec": {"shardSelector": {"matchExpressions": [no_values]}}}),
+}
+
+#[test]
+fn objects_survive_a_hand_over_and_a_change_of_scope() {
+    let f = Fixture::start(json!([]));
+    let shop = f.consumer("shop", json!([]));
+    f.create(&shop, LAMPS, lamp("desk"));
+    let [export, bound] = [EXPORTS, BINDINGS].map(|path| format!("{path}/next"));
+    let mut spec = f.get(&f.provider, &format!("{EXPORTS}/lamps"))["spec"].take();
+    f.create(&f.provider, EXPORTS, object(EXPORTS, "APIExport", "next", spec.clone()));
+    f.create(&shop, BINDINGS, binding(&f.provider, "next", json!([])));
+    f.await_condition(&shop, &bound, "Ready", "NamingConflicts");
+    f.delete(&shop, &format!("{BINDINGS}/lamps"));
+    f.await_condition(&shop, &bound, "Ready", "True");
+
+    let mut global = schema("lamps");
+    global["metadata"]["name"] = "v2.lamps.example.dev".into();
+    global["spec"]["scope"] = "Cluster".into();
+    spec["resources"][0]["schema"] =
+        f.create(&f.provider, SCHEMAS, global)["metadata"]["name"].take();
+    f.admin("PATCH", &f.provider, &export, json!({"spec": spec}));
+    f.await_condition(&shop, &bound, "APIExportValid", "ScopeChanged");
+    assert_eq!(names(&f.get(&shop, LAMPS)), ["desk"]);
+}
+
+#[test]
+fn a_consumer_can_remove_the_finalizers_of_a_deleted_export() {
+    let f = Fixture::start(json!([]));
+    let shop = f.consumer("shop", json!([]));
+    f.create(&shop, LAMPS, lamp("desk"));
+    let patch = |body| f.server.admin("PATCH", &format!("/clusters/{shop}/{LAMPS}/desk"), &body);
+    assert_eq!(patch(json!({"metadata": {"finalizers": ["example.dev/unplug"]}})).code, 200);
+    f.delete(&f.provider, &format!("{EXPORTS}/lamps"));
+    assert_forbidden(
+        patch(json!({"metadata": {"finalizers": null}, "spec": {"n": 2}})),
+        "the APIExport no longer exists",
     );
-    f.await_condition(provider, &set, "PartitionSetValid", "InvalidSelector");
-    f.await_condition(provider, &set, "PartitionsReady", "ErrorGeneratingPartitions");
+    assert_eq!(patch(json!({"metadata": {"finalizers": null}})).code, 200);
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::fixture::{
-    BINDINGS, CONFIG_MAPS, Fixture, accept, assert_forbidden, binding, claim, config_map,
+    BINDINGS, CONFIG_MAPS, Fixture, RBAC, accept, assert_forbidden, binding, claim, config_map,
     config_maps_of, names,
 };
 
@@ -109,12 +109,12 @@ fn a_claim_on_bindings_does_not_yield_other_claims() {
     let patch = json!({"spec": {"permissionClaims": accepted}});
     assert_forbidden(
         f.provide("PATCH", &shop, &format!("{BINDINGS}/lamps"), patch),
-        "cannot accept a claim on secrets",
+        "can accept permission claims",
     );
     f.export(&f.provider, "bulbs", json!([claim("secrets")]));
     let bind =
         |provider, claims| f.provide("POST", &shop, BINDINGS, binding(provider, "bulbs", claims));
-    assert_forbidden(bind(&f.provider, json!([accepted[1]])), "cannot accept a claim on secrets");
+    assert_forbidden(bind(&f.provider, json!([accepted[0]])), "can accept permission claims");
     assert_forbidden(bind("root", json!([])), "no permission to bind");
     assert_eq!(bind(&f.provider, json!([])).code, 201);
 }
@@ -142,4 +142,56 @@ fn conditions_explain_conflicting_claims() {
     claims[0]["selector"] = json!({"matchLabels": {"claimed.internal.apis.kcp.io/x": "y"}});
     f.set_claims(&shop, claims);
     check("InvalidPermissionClaims", "invalid selector for configmaps.");
+}
+
+#[test]
+fn annotations_cannot_smuggle_invalid_claims_into_another_version() {
+    let f = Fixture::start(json!([]));
+    for (version, key, field) in [
+        ("v1alpha1", "acceptable-permission-claims", "verbs"),
+        ("v1alpha2", "v1alpha1-permission-claims", "all"),
+    ] {
+        let mut body = binding(&f.provider, "lamps", json!([accept(claim("secrets"))]));
+        body["apiVersion"] = format!("apis.kcp.io/{version}").into();
+        body["spec"]["permissionClaims"][0]["all"] = true.into();
+        let smuggled = json!([{"resource": "secrets", "selector": {"matchAll": true}, field: [1]}]);
+        body["metadata"]["annotations"][format!("apis.v1alpha2.kcp.io/{key}")] =
+            smuggled.to_string().into();
+        let response = f.send(
+            "pat",
+            "POST",
+            &format!("/clusters/{}/apis/apis.kcp.io/{version}/apibindings", f.provider),
+            body,
+        );
+        assert!(response.code == 422 && response.text().contains(field), "{}", response.text());
+    }
+}
+
+#[test]
+fn a_provider_can_release_claimed_roles_in_a_deleted_workspace() {
+    let claims =
+        ["clusterroles.rbac.authorization.k8s.io", "logicalclusters.core.kcp.io"].map(claim);
+    let f = Fixture::start(json!(claims));
+    let shop = f.consumer("shop", json!(claims.map(accept)));
+    let (roles, clusters) =
+        (format!("{RBAC}/clusterroles"), "apis/core.kcp.io/v1alpha1/logicalclusters");
+    assert_eq!(f.names("*", clusters), ["cluster"]);
+    let role = json!({"metadata": {"name": "lamps", "finalizers": ["example.dev/keep"]}});
+    assert_eq!(f.provide("POST", &shop, &roles, role).code, 201);
+    let (revision, mut events) = (f.revision(), f.watch("*", &roles));
+    f.delete("root", "apis/tenancy.kcp.io/v1alpha1/workspaces/shop");
+    events.expect("MODIFIED", "lamps");
+    assert_eq!(
+        f.provide(
+            "PATCH",
+            &shop,
+            &format!("{roles}/lamps"),
+            json!({"metadata": {"finalizers": null}})
+        )
+        .code,
+        200
+    );
+    f.server.wait_until("the deletion to be reported", || {
+        f.watch_from("*", clusters, &revision).find(|event| event["type"] == "DELETED")
+    });
 }

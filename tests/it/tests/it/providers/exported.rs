@@ -45,6 +45,23 @@ fn every_verb_needs_content_access_and_a_binding() {
     let f = Fixture::start(json!([claim("configmaps")]));
     let shop = f.consumer("shop", json!([accept(claim("configmaps"))]));
     let stranger = f.server.create_workspace("stranger");
+    let rule = json!({"apiGroups": ["apis.kcp.io"], "resources": ["apiexports/content"], "verbs": ["watch"]});
+    let rules = [rule, json!({"nonResourceURLs": ["/"], "verbs": ["access"]})];
+    f.create(
+        &f.provider,
+        &format!("{RBAC}/clusterroles"),
+        json!({"metadata": {"name": "watcher"}, "rules": rules}),
+    );
+    f.grant(&f.provider, "eve", "watcher");
+    let watch = format!("{LAMPS}?watch=true&timeoutSeconds=1");
+    assert_eq!(f.send("eve", "GET", &f.url(&shop, &watch), Value::Null).code, 200);
+    assert_forbidden(f.read(&stranger, &watch), "has no APIBinding");
+    assert_forbidden(f.read(&shop, &format!("{LAMPS}/a/other")), "only the status and scale");
+    assert_forbidden(
+        f.send("pat", "GET", "/services/apiexport/lamps/clusters/*/api", Value::Null),
+        "the URL must start with",
+    );
+
     let mut requests = vec![
         ("APPLY", format!("{LAMPS}/s"), lamp("s")),
         ("PATCH", format!("{LAMPS}/s/status"), json!({"status": {"n": 1}})),
@@ -100,4 +117,19 @@ fn consumers_can_only_read_the_schemas_that_they_have_bound() {
     assert_eq!(send("GET", &format!("{SCHEMAS}/v1.bulbs.example.dev")).code, 404);
     assert_eq!(send("GET", &format!("clusters/{}/{SCHEMAS}", f.provider)).code, 400);
     assert_forbidden(send("DELETE", SCHEMAS), "only serves reads");
+
+    let watch = format!("{SCHEMAS}?watch=true&timeoutSeconds=1");
+    assert!(
+        f.server
+            .kubectl_ok(&["get", "--raw", &format!("/services/apiresourceschema/{shop}/{watch}")])
+            .contains("v1.lamps.example.dev")
+    );
+    let revision = f.revision();
+    f.delete(&shop, &format!("{BINDINGS}/lamps"));
+    f.server.wait_until("the watch to expire", || {
+        send("GET", &format!("{watch}&resourceVersion={revision}"))
+            .text()
+            .contains("Expired")
+            .then_some(())
+    });
 }

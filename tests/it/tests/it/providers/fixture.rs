@@ -1,6 +1,7 @@
 //! A server on which the user `pat` exports lamps. `eve` is another user without any roles.
 
 use std::io::{BufRead, BufReader, Lines};
+use std::path::Path;
 
 use it::{Files, Response, Server};
 use serde_json::{Value, json};
@@ -16,6 +17,7 @@ pub struct Fixture {
     pub server: Server,
     /// The cluster of the export.
     pub provider: String,
+    token_flag: String,
     _files: Files,
 }
 
@@ -24,13 +26,21 @@ impl Fixture {
     pub fn start(claims: Value) -> Self {
         let files = Files::default();
         let tokens = files.write("tokens.csv", "pat,pat,1\neve,eve,2\n");
-        let server = Server::start_with(&[&format!("--token-auth-file={tokens}")]);
+        let token_flag = format!("--token-auth-file={tokens}");
+        let server = Server::start_in(&Path::new(&tokens).with_file_name("root"), &[&token_flag])
+            .expect("start the server");
         let provider = server.create_workspace("provider");
-        let fixture = Self { server, provider, _files: files };
+        let fixture = Self { server, provider, token_flag, _files: files };
         fixture.grant(&fixture.provider, "pat", "cluster-admin");
         fixture.create(&fixture.provider, SCHEMAS, schema("lamps"));
         fixture.export(&fixture.provider, "lamps", claims);
         fixture
+    }
+
+    pub fn kill_and_restart(&mut self) {
+        self.server.kill();
+        self.server =
+            Server::start_in(&self.server.root, &[&self.token_flag]).expect("restart the server");
     }
 
     /// Exports a resource under its own name, and returns the identity.

@@ -26,9 +26,13 @@ fn exports_of_one_resource_never_mix_and_guessing_does_not_help() {
         f.server.request("GET", &f.url("*", LAMPS), Some("pat"), &accept, b"").expect("a response");
     assert_eq!(names(&partial.json()), ["ours"]);
 
-    for base in [f.url("*", LAMPS), format!("/clusters/*/{LAMPS}")] {
+    let own = f.get(&f.provider, &format!("{EXPORTS}/lamps"))["status"]["identityHash"].take();
+    assert_eq!(f.names("*", &format!("{LAMPS}:{}", own.as_str().expect("an identity"))), ["ours"]);
+    for (base, guesses) in
+        [(f.url("*", LAMPS), 0..5_000), (format!("/clusters/*/{LAMPS}"), 5_000..10_000)]
+    {
         let mut times = [Vec::new(), Vec::new()];
-        for guess in 0..5_000 {
+        for guess in guesses {
             let [real, guessed] =
                 [(0, identity.clone()), (1, format!("{guess:064x}"))].map(|(index, identity)| {
                     let started = std::time::Instant::now();
@@ -59,6 +63,7 @@ fn a_claim_by_identity_obeys_the_owners_policy() {
     );
     let shop = f.consumer("shop", json!([accept(bulbs)]));
     let path = LAMPS.replace("lamps", "bulbs");
+    assert!(f.names(&shop, &path).is_empty());
     for (cluster, name) in [(&shop, "claimed"), (&owner, "unclaimed")] {
         f.bind(cluster, &owner, "bulbs", json!([]));
         f.create(cluster, &path, object(LAMPS, "Bulb", name, json!({})));
@@ -88,7 +93,7 @@ fn objects_survive_a_lost_secret_and_a_recreated_export() {
         json!({"metadata": {"name": "lamps"}, "data": f.get(&f.provider, &secret)["data"]});
     let identity_is = |want| f.await_condition(&f.provider, &export, "IdentityValid", want);
     f.delete(&f.provider, &secret);
-    assert!(identity_is("IdentityVerificationFailed").contains("missing"));
+    assert!(identity_is("IdentityVerificationFailed").contains("not found"));
     f.create(&f.provider, SECRETS, original.clone());
     identity_is("True");
     f.admin("PATCH", &f.provider, &secret, json!({"stringData": {"key": "swapped"}}));

@@ -1,5 +1,8 @@
 //! Tests revoking, narrowing and restoring permission claims.
 
+use std::collections::HashSet;
+use std::time::{Duration, Instant};
+
 use serde_json::json;
 
 use super::fixture::{BINDINGS, CONFIG_MAPS, Fixture, claim, config_map, config_maps_of};
@@ -34,7 +37,10 @@ fn revocation_ends_a_thousand_watches_without_a_leak() {
         f.create(shop, CONFIG_MAPS, config_map("later", json!({"app": "a"})));
         assert!(matches!(f.read(shop, &format!("{CONFIG_MAPS}/later")).code, 403 | 404));
     }
+    let revoked = Instant::now();
     assert_eq!(watches.into_iter().flatten().next(), None);
+    // `make providers` measures the actual time.
+    assert!(revoked.elapsed() < Duration::from_secs(5));
     assert!(f.names("*", CONFIG_MAPS).is_empty());
 }
 
@@ -47,7 +53,7 @@ fn a_resumed_watch_drops_revoked_objects_and_regains_restored_ones() {
     let mut events = f.watch("*", CONFIG_MAPS);
     f.set_claims(&shop, json!([]));
     assert!(f.names("*", CONFIG_MAPS).is_empty());
-    assert!(events.all(|event| event["type"] == "DELETED"));
+    assert!(events.all(|event| event["type"] == "DELETED" && event["object"]["data"].is_null()));
 
     let mut events = f.watch_from("*", CONFIG_MAPS, &revision);
     let gone = events.expect("DELETED", "shared");
@@ -68,8 +74,36 @@ fn a_claim_without_watch_reveals_no_names_until_it_gains_the_verb() {
     f.delete(&first, &format!("{CONFIG_MAPS}/private"));
     f.create(&second, CONFIG_MAPS, config_map("shared", json!({"app": "a"})));
 
+    f.create(&second, CONFIG_MAPS, config_map("old", json!({"app": "a"})));
+    f.delete(&second, &format!("{CONFIG_MAPS}/old"));
+
     let mut events = f.watch("*", CONFIG_MAPS);
     f.set_claims(&second, config_maps_of("a", &["*"]));
-    events.expect("MODIFIED", "shared");
+    events.expect("ADDED", "shared");
     f.watch_from("*", CONFIG_MAPS, &revision).expect("ADDED", "shared");
+
+    let revision = f.revision();
+    f.set_claims(&second, config_maps_of("a", &["list"]));
+    f.watch_from("*", CONFIG_MAPS, &revision).expect("DELETED", "shared");
+    assert_eq!(f.names("*", CONFIG_MAPS), ["shared"]);
+}
+
+#[test]
+fn a_watch_misses_nothing_if_the_server_is_killed_while_labelling() {
+    let mut f = Fixture::start(json!([claim("configmaps")]));
+    let shop = f.consumer("shop", config_maps_of("a", &["get"]));
+    for i in 0..200 {
+        f.create(&shop, CONFIG_MAPS, config_map(&i.to_string(), json!({"app": "a"})));
+    }
+    for (claims, kind) in [(config_maps_of("a", &["*"]), "ADDED"), (json!([]), "DELETED")] {
+        let revision = f.revision();
+        f.set_claims(&shop, claims);
+        f.watch_from("*", CONFIG_MAPS, &revision).expect(kind, "0");
+        f.kill_and_restart();
+        let events =
+            f.watch_from("*", CONFIG_MAPS, &revision).filter(|event| event["type"] == kind);
+        let seen: HashSet<_> =
+            events.take(200).map(|event| event["object"]["metadata"]["name"].to_string()).collect();
+        assert_eq!(seen.len(), 200);
+    }
 }
