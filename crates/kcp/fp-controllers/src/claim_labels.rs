@@ -33,8 +33,10 @@ pub const CONTROLLER: Controller = Controller {
 const TURN: Duration = Duration::from_millis(250);
 /// How long a reconcile works before it pauses.
 const BURST: Duration = Duration::from_millis(1);
+/// The same for the start of a pass, so that a small workspace is done without a pause.
+const FIRST_BURST: Duration = Duration::from_millis(10);
 /// The length of a pause, as a multiple of the time worked.
-const PAUSE_FACTOR: u32 = 3;
+const PAUSE_FACTOR: u32 = 11;
 /// The maximum number of claims that an object is checked against while the informer waits.
 const INLINE_CLAIMS_MAX: usize = 32;
 
@@ -73,7 +75,7 @@ impl Reconciler for ClaimLabels {
     }
 
     fn workers(&self) -> usize {
-        2
+        4
     }
 
     async fn reconcile(&self, object_key: &ObjectKey) -> Result<Next, Error> {
@@ -84,17 +86,18 @@ impl Reconciler for ClaimLabels {
             context.stale_labels.lock().remove(cluster);
             return Ok(Next::Done);
         }
+        let mut burst = if interrupted.is_some() { BURST } else { FIRST_BURST };
         let mut pass = interrupted.unwrap_or_else(|| {
             context.stale_labels.lock().remove(cluster);
             Pass::new(context, cluster)
         });
         let mut resumed = started;
         while pass.step(context).await {
-            if resumed.elapsed() < BURST {
+            if resumed.elapsed() < burst {
                 continue;
             }
             tokio::time::sleep((resumed.elapsed() * PAUSE_FACTOR).min(TURN)).await;
-            resumed = Instant::now();
+            (resumed, burst) = (Instant::now(), BURST);
             if resumed - started > TURN {
                 self.passes.lock().insert(cluster.clone(), pass);
                 return Ok(Next::After(BURST));

@@ -19,8 +19,10 @@ use super::plan::{self, Unfinished, UnfinishedTables};
 use crate::action;
 use crate::context::ControllerContext;
 
-/// The number of objects in one step. Other tenants' writes wait behind them.
-const BATCH_OBJECTS_MAX: usize = 4;
+/// The size of a step. Other tenants' writes wait behind its commit, but smaller commits write more
+/// pages per object, and so cause more of SQLite's checkpoints.
+const BATCH_OBJECTS_MAX: usize = 16;
+const BATCH_BYTES_MAX: usize = 256 << 10;
 /// Claims on more objects than this are reported as in progress before the work starts.
 const UNANNOUNCED_OBJECTS_MAX: usize = 16;
 
@@ -63,6 +65,7 @@ impl Pass {
             }
             let batches = entries
                 .chunks(BATCH_OBJECTS_MAX)
+                .flat_map(split_if_large)
                 .map(|batch| batch.iter().map(Arc::downgrade).collect());
             pass.steps.extend(batches.map(|batch| Step::Label(info.clone(), batch)));
         }
@@ -117,6 +120,11 @@ impl Pass {
             self.error.get_or_insert(error);
         }
     }
+}
+
+fn split_if_large(batch: &[Arc<Entry>]) -> impl Iterator<Item = &[Arc<Entry>]> {
+    let largest = batch.iter().map(|entry| entry.bytes()).max().unwrap_or(1);
+    batch.chunks((BATCH_BYTES_MAX / largest).max(1))
 }
 
 async fn label_if_stale(
