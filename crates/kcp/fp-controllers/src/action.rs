@@ -7,8 +7,12 @@ use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
 use fp_runtime::Next;
+use futures_util::{StreamExt, stream};
 
 use crate::context::{self, CollectionRef, ControllerContext};
+
+/// Concurrent writes all pass the size limits before any of them is counted.
+const CONCURRENT_WRITES_MAX: usize = 32;
 
 /// A single write.
 #[derive(Clone, Debug, PartialEq)]
@@ -85,16 +89,9 @@ pub fn update(target: CollectionRef, old: &Object, new: Object) -> Option<Action
 /// Executes a plan, stopping after the first stage that fails.
 pub async fn run(context: &ControllerContext, plan: Plan) -> Result<Next, Status> {
     for stage in plan.stages {
-        if let [_] = stage.as_slice() {
-            for action in stage {
-                execute(context, action).await?;
-            }
-            continue;
-        }
-        let all = stage.into_iter().map(|action| execute(context, action));
-        for outcome in futures_util::future::join_all(all).await {
-            outcome?;
-        }
+        let writes = stream::iter(stage).map(|action| execute(context, action));
+        let outcomes: Vec<_> = writes.buffered(CONCURRENT_WRITES_MAX).collect().await;
+        outcomes.into_iter().collect::<Result<(), _>>()?;
     }
     Ok(plan.after.map_or(Next::Done, Next::After))
 }

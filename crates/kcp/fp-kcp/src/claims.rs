@@ -136,6 +136,7 @@ impl Verbs {
 }
 
 /// A claim that a binding has accepted.
+#[derive(Clone)]
 pub struct AcceptedClaim {
     pub binding: Arc<str>,
     /// The binding's export label.
@@ -144,7 +145,7 @@ pub struct AcceptedClaim {
     pub verbs: Verbs,
     pub selector: LabelSelector,
     pub label_value: String,
-    /// Whether the binding's status lists the claim as applied.
+    /// Whether the binding's status lists the claim as applied, and nothing has affected it since.
     pub is_applied: bool,
     /// The revision at which the claim last began to show more objects. Older objects may still have
     /// its label from before a revocation, and must be rewritten so that watches report them.

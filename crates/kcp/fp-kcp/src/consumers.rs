@@ -56,6 +56,13 @@ impl Consumers {
         }
         state.replace_claims(key, new);
         for claim in narrowed {
+            // Another binding to the same export now determines the labels.
+            let all = state.claims.get_mut(&key.cluster).into_iter().flatten();
+            for sibling in
+                all.filter(|other| (&other.export, &other.table) == (&claim.export, &claim.table))
+            {
+                Arc::make_mut(sibling).is_applied = false;
+            }
             for scope in [ClusterScope::One(key.cluster.clone()), ClusterScope::All] {
                 self.watches.close(&WatchKey {
                     export: claim.export.clone(),

@@ -11,6 +11,7 @@ use fp_admission::Attributes;
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
 use fp_schema::resource::ConvertFn;
+use serde::Deserialize;
 use serde_json::json;
 
 /// In v1alpha1: resources that are not stored as CRDs.
@@ -92,9 +93,10 @@ fn export_to_v1alpha1(object: &mut Object) -> Result<(), String> {
         object.map_mut(&["spec"]).insert("latestResourceSchemas".into(), names);
     }
     let Some(claims) = take_list(object, &["spec", "permissionClaims"]) else { return Ok(()) };
-    save_in_annotation(object, PERMISSION_CLAIMS, &filter_claims(&claims, has_verbs));
+    let needs_annotation = |claim: &Value| has_verbs(claim) || !claim["defaultSelector"].is_null();
+    save_in_annotation(object, PERMISSION_CLAIMS, &filter_claims(&claims, needs_annotation));
     let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
-    restore(object, PERMISSION_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
+    restore_v1alpha1_fields(object, PERMISSION_CLAIMS_ALPHA1, &mut claims);
     put_list(object, &["spec"], "permissionClaims", claims);
     Ok(())
 }
@@ -131,13 +133,13 @@ fn binding_to_v1alpha1(object: &mut Object) -> Result<(), String> {
             &filter_claims(&claims, has_verbs_or_selector),
         );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_all(c, &["state"])).collect();
-        restore(object, PERMISSION_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
+        restore_v1alpha1_fields(object, PERMISSION_CLAIMS_ALPHA1, &mut claims);
         put_list(object, &["spec"], "permissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "exportPermissionClaims"]) {
         save_in_annotation(object, STATUS_EXPORT_CLAIMS, &filter_claims(&claims, has_verbs));
         let mut claims: Vec<Value> = claims.iter().map(|c| common_fields(c, &[])).collect();
-        restore(object, STATUS_EXPORT_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
+        restore_v1alpha1_fields(object, STATUS_EXPORT_CLAIMS_ALPHA1, &mut claims);
         put_list(object, &["status"], "exportPermissionClaims", claims);
     }
     if let Some(claims) = take_list(object, &["status", "appliedPermissionClaims"]) {
@@ -147,7 +149,7 @@ fn binding_to_v1alpha1(object: &mut Object) -> Result<(), String> {
             &filter_claims(&claims, has_verbs_or_selector),
         );
         let mut claims: Vec<Value> = claims.iter().map(|c| with_all(c, &[])).collect();
-        restore(object, STATUS_APPLIED_CLAIMS_ALPHA1, &mut claims, &["all", "resourceSelector"])?;
+        restore_v1alpha1_fields(object, STATUS_APPLIED_CLAIMS_ALPHA1, &mut claims);
         put_list(object, &["status"], "appliedPermissionClaims", claims);
     }
     Ok(())
@@ -244,6 +246,7 @@ fn filter_claims(claims: &[Value], predicate: impl Fn(&Value) -> bool) -> Vec<Va
 
 /// Stores data that the target version cannot represent in an annotation.
 fn save_in_annotation(object: &mut Object, annotation: &str, list: &[Value]) {
+    object.remove_at(&["metadata", "annotations", annotation]);
     if !list.is_empty() {
         let text = match annotation {
             RESOURCE_SCHEMAS => fp_object::json::to_string(&list),
@@ -295,6 +298,24 @@ fn restore(
     fields: &[&str],
 ) -> Result<(), String> {
     let saved = take_annotation(object, annotation, "claims")?.unwrap_or_default();
+    copy_fields(&saved, claims, fields);
+    Ok(())
+}
+
+/// Ignores an invalid annotation. It comes from a stored object, which must not be able to break a
+/// provider's list of all bindings.
+fn restore_v1alpha1_fields(object: &mut Object, annotation: &str, claims: &mut [Value]) {
+    let mut saved =
+        take_annotation(object, annotation, "claims").unwrap_or_default().unwrap_or_default();
+    saved.retain(|claim| {
+        Option::<bool>::deserialize(&claim["all"]).is_ok()
+            && Option::<Vec<HashMap<String, String>>>::deserialize(&claim["resourceSelector"])
+                .is_ok()
+    });
+    copy_fields(&saved, claims, &["all", "resourceSelector"]);
+}
+
+fn copy_fields(saved: &[Value], claims: &mut [Value], fields: &[&str]) {
     let saved: HashMap<_, _> = saved.iter().map(|claim| (claim_key(claim), claim)).collect();
     for claim in claims {
         if let Some(saved) = saved.get(&claim_key(claim)) {
@@ -307,7 +328,6 @@ fn restore(
             }
         }
     }
-    Ok(())
 }
 
 /// Returns a claim's group, resource and identity. A missing field counts as empty.

@@ -31,7 +31,7 @@ const CLUSTERS: [&str; 7] = [
     "system:system-crds",
 ];
 
-const CLAIMS: &str = "permission claims are not implemented yet";
+const CLAIMS: &str = "a binding with claims has another generation in Go kcp";
 const CEL: &str = "this test creates the gadgets schema without its CEL rule";
 const ISSUER: &str = "the OpenAPI documents for issuer discovery are not implemented";
 const HEALTH: &str = "a health check for a component that only one of the servers has";
@@ -43,7 +43,7 @@ const LEASE: &str = "intentional: Ferroplane does not write a per-process Lease 
 
 /// Pairs of pattern and reason. A pattern is a prefix, optionally followed by `*` and a required
 /// substring.
-const KNOWN_DIFFERENCES: [(&str, &str); 31] = [
+const KNOWN_DIFFERENCES: [(&str, &str); 26] = [
     ("openapi + * apis/apiextensions.k8s.io", DEFINITIONS),
     ("openapi + path /apis/apiextensions.k8s.io/", DEFINITIONS),
     ("openapi - * .well-known/openid-configuration", ISSUER),
@@ -68,12 +68,7 @@ const KNOWN_DIFFERENCES: [(&str, &str); 31] = [
     ("objects root Workspace /acme /status/conditions", RACE),
     ("objects root:acme schema /spec/versions/0/schema/", CEL),
     ("objects system:bound-crds * /gadgets.example.dev /spec/versions/0/schema/", CEL),
-    ("objects root:acme:team-a ConfigMap default/c1 /metadata/labels/claimed", CLAIMS),
-    ("objects root:acme:team-a ConfigMap default/kube-root-ca.crt /metadata/labels", CLAIMS),
-    ("objects root:acme:team-a ConfigMap kube-system/kube-root-ca.crt /metadata/labels", CLAIMS),
     ("objects root:acme:team-a APIBinding /gadgets /metadata/generation", CLAIMS),
-    ("objects root:acme:team-a APIBinding /gadgets /status/appliedPermissionClaims", CLAIMS),
-    ("objects root:acme:team-a APIBinding /gadgets /status/conditions/4", CLAIMS),
     ("keys - /registry/coordination.k8s.io/leases/system:admin/kube-system/apiserver-", LEASE),
 ];
 

@@ -6,6 +6,7 @@ use std::collections::HashSet;
 use fp_base::ClusterName;
 use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
 use fp_kcp::conditions::{self, Condition};
+use fp_kcp::conversion::claim_key;
 use fp_kcp::names::{self, condition};
 use fp_kcp::{claims, hash};
 use fp_object::meta::Meta;
@@ -153,12 +154,18 @@ fn ensure(
     let reference = json!({"export": {"path": binding.export.path, "name": binding.export.export}});
     new.map_mut(&["spec"]).insert("reference".into(), reference);
     let requested = api::parse_field::<ApiExportSpec>(export, "spec").permission_claims;
-    let existing = api::parse_field::<api::ApiBindingSpec>(&new, "spec").permission_claims;
-    let rejected: HashSet<_> =
-        existing.iter().filter(|claim| !claim.is_accepted()).map(PermissionClaim::key).collect();
-    let decided =
-        requested.iter().map(|claim| binding_claim(claim, rejected.contains(&claim.key())));
-    claims::set_list(&mut new, ["spec", "permissionClaims"], decided.collect());
+    // Keep a rejection even while the export lacks the claim, or the provider could reset it.
+    let mut decided = new
+        .at(&["spec", "permissionClaims"])
+        .and_then(Value::as_array)
+        .cloned()
+        .unwrap_or_default();
+    decided.retain(|claim| claim["state"] == "Rejected");
+    let rejected: HashSet<_> = decided.iter().map(claim_key).collect();
+    decided.extend(
+        requested.iter().map(accept_claim).filter(|claim| !rejected.contains(&claim_key(claim))),
+    );
+    claims::set_list(&mut new, ["spec", "permissionClaims"], decided);
     let target = cluster_scoped(cluster, gvr::api_bindings());
     match old {
         Some(old) => action::update(target, old, new),
@@ -166,14 +173,14 @@ fn ensure(
     }
 }
 
-/// Converts an export's claim for a default binding. It is accepted unless a user has rejected it.
-fn binding_claim(claim: &PermissionClaim, is_rejected: bool) -> Value {
+/// Converts an export's permission claim into an accepted claim for a default binding.
+fn accept_claim(claim: &PermissionClaim) -> Value {
     json!({
         "group": claim.group,
         "resource": claim.resource,
         "identityHash": claim.identity_hash,
         "verbs": claim.verbs,
         "selector": claim.default_selector.clone().unwrap_or_else(|| json!({"matchAll": true})),
-        "state": if is_rejected { "Rejected" } else { "Accepted" },
+        "state": "Accepted",
     })
 }

@@ -104,6 +104,8 @@ impl Plugin for ApiBinding {
 
 fn validate_binding(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldError> {
     let spec: ApiBindingSpec = api::parse_field(object, "spec");
+    let stored: ApiBindingSpec =
+        api::parse_field(&conversion::as_stored(attributes, object), "spec");
     let mut errors = Vec::new();
     match &spec.reference.export {
         None => errors.push(FieldError::required("spec.reference.export", "")),
@@ -112,31 +114,28 @@ fn validate_binding(attributes: &Attributes<'_>, object: &Object) -> Vec<FieldEr
         }
         Some(_) => {}
     }
-    if attributes.version != "v1alpha1" {
-        for (i, claim) in spec.permission_claims.iter().enumerate() {
-            let selector = claim.selector.clone().unwrap_or(Value::Null);
-            let path = format!("spec.permissionClaims[{i}].selector");
-            let has = |key: &str| match &selector[key] {
-                Value::Array(list) => !list.is_empty(),
-                Value::Object(map) => !map.is_empty(),
-                _ => false,
-            };
-            let all = selector["matchAll"] == true;
-            for key in ["matchLabels", "matchExpressions"] {
-                if all && has(key) {
-                    let message = format!("{key} cannot be used with matchAll");
-                    errors.push(FieldError::invalid(
-                        format!("{path}.{key}"),
-                        selector.clone(),
-                        message,
-                    ));
-                }
+    for (i, claim) in stored.permission_claims.iter().enumerate() {
+        let selector = claim.selector.clone().unwrap_or(Value::Null);
+        let path = format!("spec.permissionClaims[{i}].selector");
+        let has = |key: &str| match &selector[key] {
+            Value::Array(list) => !list.is_empty(),
+            Value::Object(map) => !map.is_empty(),
+            _ => false,
+        };
+        let all = selector["matchAll"] == true;
+        for key in ["matchLabels", "matchExpressions"] {
+            if all && has(key) {
+                let message = format!("{key} cannot be used with matchAll");
+                errors.push(FieldError::invalid(
+                    format!("{path}.{key}"),
+                    selector.clone(),
+                    message,
+                ));
             }
-            if !all && !has("matchLabels") && !has("matchExpressions") {
-                let message =
-                    "either one of matchAll, matchLabels, or matchExpressions must be set";
-                errors.push(FieldError::required(path, message));
-            }
+        }
+        if !all && !has("matchLabels") && !has("matchExpressions") {
+            let message = "either one of matchAll, matchLabels, or matchExpressions must be set";
+            errors.push(FieldError::required(path, message));
         }
     }
     let phase = |o: &Object| api::parse_field::<ApiBindingStatus>(o, "status").phase;

@@ -3,6 +3,8 @@
 //! The export's maximal permission policy is unknown then, but its controller is gone too, so
 //! consumers must be able to remove its finalizers.
 
+use std::collections::HashSet;
+
 use async_trait::async_trait;
 use fp_admission::{Attributes, Plugin};
 use fp_object::Object;
@@ -49,5 +51,6 @@ fn only_removes_finalizers(old: &Object, new: &Object) -> bool {
         rest.map_mut(&["metadata"]).retain(|key, _| key != "finalizers" && key != "managedFields");
         rest
     };
-    new.finalizers().len() < old.finalizers().len() && rest(old) == rest(new)
+    let finalizers = |object| HashSet::<&str>::from_iter(Object::finalizers(object));
+    finalizers(new).is_subset(&finalizers(old)) && rest(old) == rest(new)
 }

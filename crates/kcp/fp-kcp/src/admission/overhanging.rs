@@ -1,9 +1,8 @@
-//! Validates the fields that an export or binding carries in annotations. They are ordinary fields
-//! in the other API version, so one invalid value could break a provider's informer.
+//! Validates the fields that a v1alpha1 export or binding carries in annotations. They become
+//! ordinary fields of the stored object, so one invalid value could break a provider's informer.
 
 use async_trait::async_trait;
 use fp_admission::{Attributes, Plugin};
-use fp_object::field::ErrorType;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
@@ -25,34 +24,19 @@ impl Plugin for OverhangingFields {
         object: Option<&Object>,
     ) -> Result<(), Status> {
         let info = attributes.info;
-        let Some(object) = object
-            .filter(|object| &*info.gr.group == group::APIS && has_overhanging_fields(object))
-        else {
+        let is_converted =
+            &*info.gr.group == group::APIS && attributes.version != &*info.storage_version().name;
+        let object = object.filter(|object| is_converted && has_overhanging_fields(object));
+        let (Some(object), Some(schema)) = (object, &info.storage_version().schema) else {
             return Ok(());
         };
-        let Some(convert) = conversion::for_resource(&info.gr.resource) else { return Ok(()) };
-        let other = if attributes.version == "v1alpha1" { "v1alpha2" } else { "v1alpha1" };
-        let Some(schema) = info.version(other).and_then(|version| version.schema.as_ref()) else {
-            return Ok(());
+        let stored = |object| {
+            let mut stored = conversion::as_stored(attributes, object).into_owned();
+            let _ = schema.apply_defaults(&mut stored);
+            stored
         };
-        let converted = |object: &Object| {
-            let mut object = object.clone();
-            convert(&mut object, attributes.version, other)?;
-            let _ = schema.apply_defaults(&mut object);
-            Ok::<_, String>(object)
-        };
-        let old = attributes.old.and_then(|old| converted(old).ok());
-        let errors = match converted(object) {
-            Ok(new) => schema.validate(&new, old.as_ref(), &mut Vec::new()),
-            // An object that was stored like this must remain deletable.
-            Err(_) if attributes.user.is_master() => return Ok(()),
-            Err(message) => return Err(Status::bad_request(message)),
-        };
-        // Objects that are valid in v1alpha2 can break v1alpha1's rules, so only types matter there.
-        let errors: Vec<_> = errors
-            .into_iter()
-            .filter(|error| other == "v1alpha2" || error.kind == ErrorType::TypeInvalid)
-            .collect();
+        let errors =
+            schema.validate(&stored(object), attributes.old.map(stored).as_ref(), &mut Vec::new());
         if errors.is_empty() {
             Ok(())
         } else {

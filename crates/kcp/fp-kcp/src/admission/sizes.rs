@@ -9,6 +9,7 @@ use fp_object::{Object, Value, json};
 
 use super::context::PluginContext;
 use super::errors::forbidden;
+use crate::api::{self, ApiBindingSpec};
 use crate::claims::is_claim_label;
 use crate::names::{group, groups};
 
@@ -33,11 +34,34 @@ impl Plugin for SizeLimit {
         };
         let grows =
             attributes.old.is_none_or(|old| json::encoded_len(old) < json::encoded_len(object));
-        if !grows || is_exempt(attributes, object) {
+        if !grows || is_exempt(attributes, object) || only_rejects_claims(attributes, object) {
             return Ok(());
         }
         Err(forbidden(attributes, Some(object), message))
     }
+}
+
+/// A provider must not be able to prevent a rejection by filling the workspace. Such an update only
+/// enlarges the managed fields.
+fn only_rejects_claims(attributes: &Attributes<'_>, new: &Object) -> bool {
+    let Some(old) = attributes.old.filter(|_| attributes.is(group::APIS, "apibindings")) else {
+        return false;
+    };
+    let n_accepted = |binding| {
+        api::parse_field::<ApiBindingSpec>(binding, "spec")
+            .permission_claims
+            .iter()
+            .filter(|claim| claim.is_accepted())
+            .count()
+    };
+    let bytes = |binding: &Object| {
+        let mut binding = binding.clone();
+        binding
+            .map_mut(&["metadata"])
+            .retain(|key, _| key != "managedFields" && key != "generation");
+        json::encoded_len(&binding)
+    };
+    n_accepted(new) < n_accepted(old) && bytes(new) <= bytes(old)
 }
 
 fn n_claim_labels(object: &Object) -> usize {

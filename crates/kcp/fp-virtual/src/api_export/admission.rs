@@ -62,7 +62,7 @@ impl Plugin for WithinClaims {
         }
         match object {
             Some(binding) if claims::is_bindings(&attributes.info.gr) => {
-                self.check_accepted_claims(attributes, binding).await
+                self.check_claims_unchanged(attributes, binding).await
             }
             _ => Ok(()),
         }
@@ -77,9 +77,9 @@ impl WithinClaims {
         self.0.claims(attributes.cluster, verb)
     }
 
-    /// Stops a provider with a claim on APIBindings from accepting claims. It could otherwise take
+    /// Stops a provider with a claim on APIBindings from changing claims. It could otherwise take
     /// the whole workspace, or copy its claims to another binding to survive a revocation.
-    async fn check_accepted_claims(
+    async fn check_claims_unchanged(
         &self,
         attributes: &Attributes<'_>,
         binding: &Object,
@@ -88,10 +88,8 @@ impl WithinClaims {
         let old = attributes
             .old
             .filter(|old| old.label(names::EXPORT_LABEL) == binding.label(names::EXPORT_LABEL));
-        let before = old.and_then(|old| accepted_claims(attributes, old)).unwrap_or_default();
-        if accepted_claims(attributes, binding)
-            .is_some_and(|after| after.iter().all(|claim| claim.is_in(&before)))
-        {
+        let before = old.and_then(|old| spec_claims(attributes, old)).unwrap_or_default();
+        if spec_claims(attributes, binding) == Some(before) {
             return Ok(());
         }
         // A caller who may create bindings in the workspace itself gains nothing here.
@@ -105,7 +103,7 @@ impl WithinClaims {
         if shared.authorizer.authorize(&direct).await.allowed() {
             return Ok(());
         }
-        let message = "only the users of this workspace can accept permission claims";
+        let message = "only the users of this workspace can change permission claims";
         Err(forbidden(attributes, Some(binding), message))
     }
 }
@@ -115,9 +113,9 @@ fn selects(claims: &[Arc<AcceptedClaim>], object: &Object) -> bool {
 }
 
 /// Returns `None` if the claims are malformed.
-fn accepted_claims(attributes: &Attributes<'_>, binding: &Object) -> Option<Vec<PermissionClaim>> {
+fn spec_claims(attributes: &Attributes<'_>, binding: &Object) -> Option<Vec<PermissionClaim>> {
     let spec: ApiBindingSpec =
         serde_json::from_value(conversion::as_stored(attributes, binding).get("spec")?.clone())
             .ok()?;
-    Some(spec.permission_claims.into_iter().filter(PermissionClaim::is_accepted).collect())
+    Some(spec.permission_claims)
 }

@@ -53,7 +53,8 @@ impl Filter for ClaimedObjects {
     fn translate(&self, change: Change) -> Option<Change> {
         let last = match change.kind {
             ChangeKind::Deleted => Some(&change.entry),
-            _ => change.old.as_ref().filter(|_| !self.is_labelled(&change.entry)),
+            // Any change of labels can also take the object out of the watch's own selector.
+            _ => change.old.as_ref().filter(|old| old.labels != change.entry.labels),
         };
         visible_change(change.clone(), &|entry| self.is_visible(entry)).or_else(|| {
             let last = last.filter(|last| {

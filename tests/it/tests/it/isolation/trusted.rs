@@ -91,11 +91,8 @@ fn changes(rule: &Rule, object: &Value) -> Vec<Change> {
             let path = vec!["metadata", "labels", name];
             vec![(path.clone(), forged()), (path, Value::Null)]
         }
-        TrustedKey::Labels("initializer.internal.kcp.io/") => {
-            vec![(vec!["metadata", "labels", "initializer.internal.kcp.io/x"], forged())]
-        }
-        TrustedKey::Labels(_) => {
-            vec![(vec!["metadata", "labels", "terminator.internal.kcp.io/x"], forged())]
+        TrustedKey::Labels(prefix) => {
+            vec![(vec!["metadata", "labels", format!("{prefix}x").leak()], forged())]
         }
         TrustedKey::Finalizer(name) => {
             let list = object["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();

@@ -109,12 +109,12 @@ fn a_claim_on_bindings_does_not_yield_other_claims() {
     let patch = json!({"spec": {"permissionClaims": accepted}});
     assert_forbidden(
         f.provide("PATCH", &shop, &format!("{BINDINGS}/lamps"), patch),
-        "can accept permission claims",
+        "can change permission claims",
     );
     f.export(&f.provider, "bulbs", json!([claim("secrets")]));
     let bind =
         |provider, claims| f.provide("POST", &shop, BINDINGS, binding(provider, "bulbs", claims));
-    assert_forbidden(bind(&f.provider, json!([accepted[0]])), "can accept permission claims");
+    assert_forbidden(bind(&f.provider, json!([accepted[0]])), "can change permission claims");
     assert_forbidden(bind("root", json!([])), "no permission to bind");
     assert_eq!(bind(&f.provider, json!([])).code, 201);
 }
@@ -147,24 +147,23 @@ fn conditions_explain_conflicting_claims() {
 #[test]
 fn annotations_cannot_smuggle_invalid_claims_into_another_version() {
     let f = Fixture::start(json!([]));
-    for (version, key, field) in [
-        ("v1alpha1", "acceptable-permission-claims", "verbs"),
-        ("v1alpha2", "v1alpha1-permission-claims", "all"),
-    ] {
+    let annotated = |version, key, text: &str| {
         let mut body = binding(&f.provider, "lamps", json!([accept(claim("secrets"))]));
         body["apiVersion"] = format!("apis.kcp.io/{version}").into();
         body["spec"]["permissionClaims"][0]["all"] = true.into();
-        let smuggled = json!([{"resource": "secrets", "selector": {"matchAll": true}, field: [1]}]);
-        body["metadata"]["annotations"][format!("apis.v1alpha2.kcp.io/{key}")] =
-            smuggled.to_string().into();
-        let response = f.send(
+        body["metadata"]["annotations"][format!("apis.v1alpha2.kcp.io/{key}")] = text.into();
+        f.send(
             "pat",
             "POST",
             &format!("/clusters/{}/apis/apis.kcp.io/{version}/apibindings", f.provider),
             body,
-        );
-        assert!(response.code == 422 && response.text().contains(field), "{}", response.text());
-    }
+        )
+    };
+    let smuggled = r#"[{"resource": "secrets", "selector": {"matchAll": true}, "verbs": [1]}]"#;
+    let response = annotated("v1alpha1", "acceptable-permission-claims", smuggled);
+    assert!(response.code == 422 && response.text().contains("verbs"), "{}", response.text());
+    assert_eq!(annotated("v1alpha2", "v1alpha1-permission-claims", "junk").code, 201);
+    assert_eq!(f.names("*", "apis/apis.kcp.io/v1alpha1/apibindings"), ["lamps"]);
 }
 
 #[test]
