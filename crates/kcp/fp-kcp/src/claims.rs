@@ -84,7 +84,14 @@ pub fn is_claim_label(key: &str) -> bool {
 /// Sets a list of claims in a binding, unless it already has the same claims. Go kcp omits empty
 /// fields that our defaulting adds, and that difference must not cause a write.
 pub fn set_list(binding: &mut Object, [parent, field]: [&str; 2], list: Vec<Value>) {
-    let parse = |claim| PermissionClaim::deserialize(claim).ok();
+    let parse = |claim| {
+        let claim = PermissionClaim::deserialize(claim).ok()?;
+        // Go sometimes copies the default selector into a binding, where it has no effect.
+        Some(PermissionClaim {
+            default_selector: claim.default_selector.filter(|_| claim.selector.is_none()),
+            ..claim
+        })
+    };
     let old = binding.at(&[parent, field]).and_then(Value::as_array);
     if old.into_iter().flatten().map(parse).eq(list.iter().map(parse)) {
         return;

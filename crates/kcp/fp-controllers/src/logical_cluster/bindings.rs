@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use fp_base::ClusterName;
-use fp_kcp::api::{self, ApiExportSpec, PermissionClaim};
+use fp_kcp::api::{self, ApiExportSpec, PermissionClaim, Phase};
 use fp_kcp::conditions::{self, Condition};
 use fp_kcp::conversion::claim_key;
 use fp_kcp::names::{self, condition};
@@ -52,7 +52,13 @@ pub(super) fn plan(
     let maintained: Vec<&DesiredBinding> = desired.iter().filter(|w| w.maintain).collect();
     let incomplete = incomplete(&maintained, defaults);
     if incomplete.is_empty() {
-        conditions::set(new, s.now, Condition::new_true(condition::API_BINDINGS_RECONCILED));
+        // Go kcp often omits this condition. Adding it would rewrite every workspace in its store.
+        let is_omitted = Phase::of(s.object) == Phase::Ready
+            && s.cluster != ClusterName::root()
+            && conditions::get(new, condition::API_BINDINGS_RECONCILED).is_none();
+        if !is_omitted {
+            conditions::set(new, s.now, Condition::new_true(condition::API_BINDINGS_RECONCILED));
+        }
     } else if s.is_overdue {
         let message = format!("APIBinding(s) not yet fully reconciled: {}", incomplete.join(", "));
         let waiting = Condition::new_false(
