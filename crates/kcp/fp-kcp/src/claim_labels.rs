@@ -1,8 +1,8 @@
 //! The labels that mark claimed objects.
 //!
 //! They record whether a provider could list or watch each version of an object, so a watch can
-//! tell when the object enters or leaves a claim. Access also needs a claim that is accepted now,
-//! so a stale label grants nothing.
+//! detect when the object enters or leaves a claim. Access also requires a currently accepted
+//! claim, so a stale label grants nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! One pass over a cluster's objects, divided into short steps.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
 use fp_base::{ClusterName, Gvr};
 use fp_go::time;
-use fp_informer::{Entry, ObjectKey};
+use fp_informer::{Entry, ObjectKey, TableId};
 use fp_kcp::names::group;
 use fp_kcp::{claim_labels, claims};
 use fp_object::meta::Meta;
@@ -38,7 +38,7 @@ enum Step {
 #[derive(Default)]
 pub struct Pass {
     steps: VecDeque<Step>,
-    large: UnfinishedTables,
+    large: BTreeSet<TableId>,
     failed: UnfinishedTables,
     error: Option<Status>,
 }
@@ -61,7 +61,7 @@ impl Pass {
         {
             let entries = context.in_cluster(&context.table_of(info), cluster);
             if entries.len() > UNANNOUNCED_OBJECTS_MAX {
-                pass.large.insert(claims::table_of(info), Unfinished::InProgress);
+                pass.large.insert(claims::table_of(info));
             }
             let batches = entries
                 .chunks(BATCH_OBJECTS_MAX)

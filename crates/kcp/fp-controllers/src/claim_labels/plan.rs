@@ -2,7 +2,7 @@
 //!
 //! Follows kcp's `pkg/reconciler/apis/permissionclaimlabel`.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use fp_base::ClusterName;
 use fp_informer::TableId;
@@ -29,7 +29,7 @@ pub type UnfinishedTables = BTreeMap<TableId, Unfinished>;
 pub fn announce(
     cluster: &ClusterName,
     binding: &Object,
-    large: &UnfinishedTables,
+    large: &BTreeSet<TableId>,
     now: &str,
 ) -> Plan {
     let spec: ApiBindingSpec = api::parse_field(binding, "spec");
@@ -42,7 +42,7 @@ pub fn announce(
         .collect();
     let has_failed =
         conditions::get(binding, PERMISSION_CLAIMS_APPLIED).is_some_and(|c| c.severity == "Error");
-    if has_failed || !pending.keys().any(|table| large.contains_key(table)) {
+    if has_failed || !pending.keys().any(|table| large.contains(table)) {
         return Plan::none();
     }
     report(cluster, binding, &pending, now)
