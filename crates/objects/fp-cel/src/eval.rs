@@ -7,6 +7,7 @@
 mod attr;
 mod call;
 mod fold;
+mod work;
 
 pub use self::call::dispatch;
 pub use self::fold::go_type_name;
@@ -154,6 +155,9 @@ impl<'a> Evaluator<'a> {
         }
         if is_fatal(&b) {
             return b;
+        }
+        if let (Ok(a), Ok(b)) = (&a, &b) {
+            work::before_equality(self.context.patterns.budget(), a, b)?;
         }
         let size = |out: &EvalResult<'a>| match out {
             Ok(Val::Opaque(_)) | Err(_) => 1,

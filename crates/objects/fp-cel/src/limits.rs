@@ -11,8 +11,8 @@ pub const COST_BUDGET: u64 = 10_000_000;
 pub struct Limits<'a> {
     pub cost_max: u64,
     pub interrupted: &'a dyn Fn() -> bool,
-    /// Regular expressions have a separate budget, because Kubernetes' cost model does not reflect
-    /// their real cost.
+    /// Its budget also covers the work on large values. Kubernetes' cost model reflects the real
+    /// cost of neither.
     pub patterns: Patterns,
 }
 

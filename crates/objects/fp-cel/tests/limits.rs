@@ -125,3 +125,15 @@ fn extreme_numbers_in_strings_do_not_panic() {
     assert_eq!(run("'%.70000e'.format([1.0]).size()".into()), "70000");
     assert!(run("timestamp(0).getHours('-2147483648:00')".into()).starts_with("strconv.Atoi"));
 }
+
+#[test]
+fn limits_work_on_values_that_double() {
+    const EXCEEDED: &str = "operation cancelled: actual cost limit exceeded";
+    assert_eq!(run(format!("[l]{}[0].size()", ".map(v, v + v)".repeat(5))), "32000");
+    assert_eq!(run(format!("[l]{}[0].size()", ".map(v, v + v)".repeat(24))), EXCEEDED);
+    let tree = format!("[dyn(l)]{}", ".map(v, dyn([v, v, v, v]))".repeat(30));
+    for test in ["v == v", "v in [v]", "'%s'.format([v]) != ''", "sets.contains([v], [v])"] {
+        assert_eq!(run(format!("{tree}.all(v, {test})")), EXCEEDED, "{test}");
+    }
+    assert_eq!(run(format!("{tree}.all(v, l.all(n, size(v) == 4))")), "true");
+}

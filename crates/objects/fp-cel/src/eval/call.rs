@@ -1,6 +1,6 @@
 //! Evaluates function calls.
 
-use super::{EvalResult, Evaluator};
+use super::{EvalResult, Evaluator, work};
 use crate::error::EvalError;
 use crate::function::{Context, Overload};
 use crate::plan::Call;
@@ -13,11 +13,7 @@ impl<'a> Evaluator<'a> {
             self.context.patterns.insert(&compiled.0, &compiled.1);
         }
         match &*call.args {
-            [] => {
-                let out = dispatch(call, &mut self.context, &[]);
-                let cost = cost(call, &[], out.as_ref().ok());
-                self.with_cost(out, cost)
-            }
+            [] => self.invoke(call, &[]),
             [one] => {
                 let arg = self.eval(one);
                 self.call_with_args(call, [arg])
@@ -44,15 +40,12 @@ impl<'a> Evaluator<'a> {
                     match self.eval(arg) {
                         Err(error) if i + 1 == all.len() && !error.is_fatal() => {
                             args.push(Val::Null);
-                            let cost = cost(call, &args, None);
-                            return self.with_cost(Err(error), cost);
+                            return self.skip(call, &args, error);
                         }
                         arg => args.push(arg?),
                     }
                 }
-                let out = dispatch(call, &mut self.context, &args);
-                let cost = cost(call, &args, out.as_ref().ok());
-                self.with_cost(out, cost)
+                self.invoke(call, &args)
             }
         }
     }
@@ -76,11 +69,24 @@ impl<'a> Evaluator<'a> {
             if error.is_fatal() {
                 return Err(error);
             }
-            let cost = cost(call, &args, None);
-            return self.with_cost(Err(error), cost);
+            return self.skip(call, &args, error);
         }
-        let out = dispatch(call, &mut self.context, &args);
-        let cost = cost(call, &args, out.as_ref().ok());
+        self.invoke(call, &args)
+    }
+
+    /// Charges for a call whose argument has failed. Computing that cost reads the other arguments.
+    fn skip(&mut self, call: &Call, args: &[Val<'a>], error: EvalError) -> EvalResult<'a> {
+        work::before_call(self.context.patterns.budget(), &call.function, args)?;
+        self.with_cost(Err(error), cost(call, args, None))
+    }
+
+    fn invoke(&mut self, call: &Call, args: &[Val<'a>]) -> EvalResult<'a> {
+        work::before_call(self.context.patterns.budget(), &call.function, args)?;
+        let out = dispatch(call, &mut self.context, args);
+        if let Ok(result) = &out {
+            work::after_call(self.context.patterns.budget(), &call.function, result)?;
+        }
+        let cost = cost(call, args, out.as_ref().ok());
         self.with_cost(out, cost)
     }
 }

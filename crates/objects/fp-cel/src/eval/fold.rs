@@ -37,6 +37,7 @@ impl<'a> Evaluator<'a> {
                 }
             }
             (Val::Map(map), two_vars) => {
+                self.context.patterns.budget().charge(map.len() as u64)?;
                 for key in map.keys() {
                     let value = if two_vars { Some(value_of(map.find(&key))) } else { None };
                     if !self.iterate(fold, Ok(key), value)? {

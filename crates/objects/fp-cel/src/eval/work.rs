@@ -1,0 +1,137 @@
+//! Charges the real work of a step to the request's budget.
+//!
+//! Kubernetes' cost model counts one for concatenating two lists, and ignores the items of values
+//! that it compares or formats. A short expression can therefore double a value again and again.
+//! This budget is separate, so that the reported cost still matches cel-go's.
+
+use fp_go::{Budget, BudgetExhausted};
+use fp_object::{Object, Value};
+
+use crate::value::{List, Map, Val};
+
+/// Computed values may be nested this deeply.
+const DEPTH_MAX: usize = 500;
+/// A string within a list or map may be copied. The cost model covers copying any other string.
+const NESTED_BYTES_PER_STEP: usize = 4;
+const SCANNED_BYTES_PER_STEP: usize = 128;
+const STEPS_PER_NEW_ITEM: usize = 8;
+/// The functions that neither look at the items of their arguments nor build a list.
+const SHALLOW: [&str; 9] = [
+    "size",
+    "dyn",
+    "type",
+    "first",
+    "last",
+    "value",
+    "hasValue",
+    "optional.of",
+    "optional.ofNonZeroValue",
+];
+
+type Charged = Result<(), BudgetExhausted>;
+
+/// Charges for reading the arguments of a function.
+pub fn before_call(budget: &Budget, function: &str, args: &[Val<'_>]) -> Charged {
+    let n_passes = |arg: &Val<'_>| match (function, arg, args.last()) {
+        ("@in", Val::Map(_), Some(Val::Map(_))) => 0,
+        ("distinct" | "sets.contains" | "sets.equivalent" | "sets.intersects", ..) => {
+            // Each item is compared with all items of the other list.
+            let other = if std::ptr::eq(arg, &args[0]) { &args[args.len() - 1] } else { &args[0] };
+            other.actual_size().div_ceil(2)
+        }
+        _ => u64::from(!SHALLOW.contains(&function)),
+    };
+    args.iter().try_for_each(|arg| match arg {
+        Val::String(text) => budget.charge((text.len() / SCANNED_BYTES_PER_STEP) as u64),
+        Val::List(_) | Val::Map(_) | Val::Optional(_) => match n_passes(arg) {
+            0 => Ok(()),
+            n_passes => Walk { budget, n_passes }.value(arg, 0),
+        },
+        _ => Ok(()),
+    })
+}
+
+/// Charges for the memory of a list that a function has built.
+pub fn after_call(budget: &Budget, function: &str, result: &Val<'_>) -> Charged {
+    match result {
+        Val::List(List::Owned(items) | List::Joined { items, .. })
+            if !SHALLOW.contains(&function) =>
+        {
+            budget.charge((STEPS_PER_NEW_ITEM * items.len()) as u64)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Charges for comparing two values.
+pub fn before_equality(budget: &Budget, a: &Val<'_>, b: &Val<'_>) -> Charged {
+    match (a, b) {
+        (Val::List(x), Val::List(y)) if x.len() != y.len() => Ok(()),
+        (Val::List(_) | Val::Map(_) | Val::Optional(Some(_)) | Val::Unknown(_), _)
+            if !matches!(b, Val::Null | Val::Optional(None)) =>
+        {
+            Walk { budget, n_passes: 1 }.value(a, 0)
+        }
+        (Val::String(text), _) | (_, Val::String(text)) => {
+            let longest = text.len().max(b.as_str().map_or(0, str::len));
+            budget.charge((longest / SCANNED_BYTES_PER_STEP) as u64)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Visits every part of a value. It charges as it goes, so the budget bounds its own work too.
+struct Walk<'b> {
+    budget: &'b Budget,
+    n_passes: u64,
+}
+
+impl Walk<'_> {
+    fn value(&self, value: &Val<'_>, depth: usize) -> Charged {
+        if depth > DEPTH_MAX {
+            return Err(BudgetExhausted);
+        }
+        match value {
+            Val::String(text) => self.leaf(text.len()),
+            Val::Bytes(bytes) => self.leaf(bytes.len()),
+            Val::Optional(Some(inner)) => self.value(inner, depth + 1),
+            Val::Unknown(json) => self.json(json),
+            Val::List(List::Stored { items, .. }) => self.array(items),
+            Val::List(List::Owned(items) | List::Joined { items, .. }) => {
+                self.leaf(0)?;
+                items.iter().try_for_each(|item| self.value(item, depth + 1))
+            }
+            Val::Map(Map::Owned(entries)) => {
+                self.leaf(0)?;
+                let mut parts = entries.values().flat_map(|(key, value)| [key, value]);
+                parts.try_for_each(|part| self.value(part, depth + 1))
+            }
+            Val::Map(
+                Map::Object { members, .. } | Map::Stored { members, .. } | Map::Any(members),
+            ) => self.object(members),
+            _ => self.leaf(0),
+        }
+    }
+
+    fn json(&self, json: &Value) -> Charged {
+        match json {
+            Value::Array(items) => self.array(items),
+            Value::Object(members) => self.object(members),
+            _ => self.leaf(json.as_str().map_or(0, str::len)),
+        }
+    }
+
+    fn array(&self, items: &[Value]) -> Charged {
+        self.leaf(0)?;
+        items.iter().try_for_each(|item| self.json(item))
+    }
+
+    fn object(&self, members: &Object) -> Charged {
+        self.leaf(0)?;
+        members.iter().try_for_each(|(key, value)| self.leaf(key.len()).and(self.json(value)))
+    }
+
+    fn leaf(&self, bytes: usize) -> Charged {
+        self.budget.charge(self.n_passes.saturating_mul(1 + (bytes / NESTED_BYTES_PER_STEP) as u64))
+    }
+}
