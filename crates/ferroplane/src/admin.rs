@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use fp_auth::authenticate::{HashedTokens, TokenHash, hash_token};
-use fp_auth::{AUTHENTICATED, User};
+use fp_auth::User;
+use fp_auth::fixed::StaticTokens;
+use fp_auth::login::{TokenHash, hash_token};
 use fp_object::yaml;
 use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
@@ -114,14 +115,13 @@ impl Accounts {
     }
 
     /// Returns an authenticator for these accounts.
-    pub fn authenticator(&self) -> HashedTokens {
+    pub fn authenticator(&self) -> StaticTokens {
         let entry = |a: &Account| {
             let mut user = User::new(a.name, a.groups);
-            user.groups.push(AUTHENTICATED.into());
             user.uid.clone_from(&a.uid);
             (hash_token(&a.token), user)
         };
-        HashedTokens(self.accounts.iter().map(entry).collect())
+        self.accounts.iter().map(entry).collect()
     }
 
     /// Writes a kubeconfig with the same clusters, users and contexts as kcp's.

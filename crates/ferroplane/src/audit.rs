@@ -1,7 +1,5 @@
 //! Builds the auditor and its backends from the `--audit-*` flags.
 
-mod kubeconfig;
-
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +9,7 @@ use anyhow::{Context, Result};
 use fp_audit::file::{self, Log, Retention};
 use fp_audit::policy::API_VERSION;
 use fp_audit::sink::{self, Batching, Mode};
-use fp_audit::webhook::Webhook;
+use fp_audit::webhook::{PostFn, Webhook};
 use fp_audit::{Auditor, Policy, Sink, Stage};
 
 use crate::flags::{Args, Error};
@@ -75,8 +73,12 @@ impl AuditOptions {
 
     fn webhook(&self) -> Result<Option<Sink>> {
         let Some((sink, file)) = &self.webhook else { return Ok(None) };
-        let post = kubeconfig::client(file)
+        let client = crate::webhook_config::client(file)
             .with_context(|| format!("--audit-webhook-config-file={}", file.display()))?;
+        let post: PostFn = Box::new(move |events| {
+            let response = client(events);
+            Box::pin(async move { Ok(response.await.map_err(std::io::Error::other)?.0) })
+        });
         Ok(Some(Sink::start(
             "webhook",
             *sink,

@@ -1,27 +1,36 @@
 //! The feature gates that this server recognizes, and their states.
 //!
 //! kcp accepts both its own gates and those of the Kubernetes API server, and scripts pass both.
-//! Here, the state of each gate is fixed. Requesting the opposite state logs a warning.
+//! Here, only [`WORKSPACE_AUTHENTICATION`] can be changed. Requesting the opposite state of another
+//! gate logs a warning.
 
-use crate::flags::Error;
+use crate::flags::{Args, Error};
 
 const FLAG: &str = "feature-gates";
+/// Unlike in kcp, this gate is on by default.
+pub const WORKSPACE_AUTHENTICATION: &str = "WorkspaceAuthentication";
 
 /// The gates from kcp (`pkg/features`) and `k8s.io/apiserver` whose features are implemented.
 const ON: &[&str] = &[
     "APIResponseCompression",
+    "AllowParsingUserUIDFromCertAuth",
     "AllowUnsafeMalformedObjectDeletion",
+    "AnonymousAuthConfigurableEndpoints",
     "ConsistentListFromCache",
     "ContextualLogging",
     "GlobalServiceAccount",
     "ListFromCacheSnapshot",
     "LoggingBetaOptions",
     "OpenAPIEnums",
+    "RemoteRequestHeaderUID",
     "RetryGenerateName",
     "StorageVersionHash",
     "StreamingCollectionEncodingToJSON",
     "StreamingCollectionEncodingToProtobuf",
+    "StructuredAuthenticationConfiguration",
+    "TokenRequestServiceAccountUIDValidation",
     "WatchList",
+    WORKSPACE_AUTHENTICATION,
 ];
 
 /// The kcp gates whose features are not implemented yet.
@@ -32,7 +41,6 @@ const OFF: &[&str] = &[
     "EnableDeprecatedAPIExportVirtualWorkspacesUrls",
     "LogicalClusterMigration",
     "StorageVersionAPI",
-    "WorkspaceAuthentication",
     "WorkspaceMounts",
 ];
 
@@ -43,8 +51,6 @@ const OFF_KUBERNETES: &[&str] = &[
     "APIServerTracing",
     "APIServingWithRoutine",
     "AggregatedDiscoveryRemoveBetaType",
-    "AllowParsingUserUIDFromCertAuth",
-    "AnonymousAuthConfigurableEndpoints",
     "AuthorizeWithSelectors",
     "BtreeWatchCache",
     "CBORServingAndStorage",
@@ -59,15 +65,12 @@ const OFF_KUBERNETES: &[&str] = &[
     "KMSv1",
     "ManifestBasedAdmissionControlConfig",
     "MutatingAdmissionPolicy",
-    "RemoteRequestHeaderUID",
     "ResilientWatchCacheInitialization",
     "SeparateCacheWatchRPC",
     "ShardedListAndWatch",
     "SizeBasedListCostEstimate",
-    "StructuredAuthenticationConfiguration",
     "StructuredAuthenticationConfigurationEgressSelector",
     "StructuredAuthenticationConfigurationJWKSMetrics",
-    "TokenRequestServiceAccountUIDValidation",
     "UnauthenticatedHTTP2DOSMitigation",
     "UnknownVersionInteroperabilityProxy",
     "WatchCacheInitializationPostStartHook",
@@ -86,13 +89,20 @@ pub fn check(pairs: &[String]) -> Result<Vec<String>, Error> {
             let reason = format!("unrecognized feature gate: {name}");
             return Err(Error::value(FLAG, pair.clone(), reason));
         }
-        if requested != on {
+        if requested != on && name != WORKSPACE_AUTHENTICATION {
             let state =
                 if on { "cannot be turned off" } else { "is not implemented yet and stays off" };
             warnings.push(format!("feature gate {name} {state}"));
         }
     }
     Ok(warnings)
+}
+
+/// Returns whether the last setting of a gate is `false`.
+pub fn is_turned_off(flags: &Args<'_>, gate: &str) -> bool {
+    let pairs = flags.list(FLAG).unwrap_or_default();
+    let last = pairs.iter().rev().find_map(|pair| pair.strip_prefix(gate)?.strip_prefix('='));
+    last.is_some_and(|value| value.eq_ignore_ascii_case("false"))
 }
 
 #[cfg(test)]

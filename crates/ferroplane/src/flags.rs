@@ -74,9 +74,20 @@ impl Error {
 }
 
 impl Args<'_> {
+    /// Returns every value passed for a flag.
+    pub fn all(&self, flag: &str) -> impl DoubleEndedIterator<Item = &str> {
+        self.0.get_many::<String>(flag).into_iter().flatten().map(String::as_str)
+    }
+
     /// Returns the last value passed for a flag.
     pub fn text(&self, flag: &str) -> Option<&str> {
-        self.0.get_many::<String>(flag)?.next_back().map(String::as_str)
+        self.all(flag).next_back()
+    }
+
+    /// Returns the first flag of a family that has a value, and that value.
+    pub fn first_with_prefix(&self, prefix: &str) -> Option<(&'static str, &str)> {
+        let mut family = all().filter(|flag| flag.name.starts_with(prefix));
+        family.find_map(|flag| Some((flag.name, self.non_empty(flag.name)?)))
     }
 
     /// Like [`Args::text`], but treats an empty value as absent.
@@ -103,6 +114,24 @@ impl Args<'_> {
         let values = self.0.get_many::<String>(flag)?;
         let items = values.flat_map(|v| v.split(',')).map(|s| s.trim().to_owned());
         Some(items.filter(|s| !s.is_empty()).collect())
+    }
+
+    /// Like [`Args::list`], falling back to the default shown in `--help`.
+    pub fn list_or_default(&self, flag: &str) -> Vec<String> {
+        self.list(flag).unwrap_or_else(|| {
+            self.or_default(flag).split_terminator(',').map(Into::into).collect()
+        })
+    }
+
+    /// Returns a URL without its trailing slash.
+    pub fn https_url(&self, flag: &str) -> Result<Option<String>, Error> {
+        match self.non_empty(flag) {
+            None => Ok(None),
+            Some(text) if text.starts_with("https://") && text.len() > "https://".len() => {
+                Ok(Some(text.trim_end_matches('/').to_owned()))
+            }
+            Some(text) => Err(Error::value(flag, text, "must be an https:// URL")),
+        }
     }
 
     pub fn bool(&self, flag: &str, default: bool) -> Result<bool, Error> {
@@ -138,6 +167,11 @@ impl Args<'_> {
                 Error::value(flag, text, "must be a duration such as 1h30m, 45s or 500ms")
             }),
         }
+    }
+
+    /// Parses a duration, falling back to the default shown in `--help`.
+    pub fn duration_or_default(&self, flag: &str) -> Result<std::time::Duration, Error> {
+        self.duration(flag, duration::parse_non_negative(self.or_default(flag)).unwrap_or_default())
     }
 
     /// Returns a warning for each ignored flag, or an error for the first unsupported one.
@@ -196,10 +230,10 @@ mod tests {
             Args(&m).check_supported().unwrap(),
             ["--embedded-etcd-client-port has no effect here",]
         );
-        let m = parse(&["--oidc-issuer-url=https://x"]);
+        let m = parse(&["--cache-kubeconfig=x"]);
         let error = Args(&m).check_supported().unwrap_err().to_string();
-        assert_eq!(error, "--oidc-issuer-url is not available in this version of Ferroplane");
-        let m = parse(&["--enable-bootstrap-token-auth=false"]);
+        assert_eq!(error, "--cache-kubeconfig is not available in this version of Ferroplane");
+        let m = parse(&["--encryption-provider-config-automatic-reload=false"]);
         assert_eq!(Args(&m).check_supported(), Ok(vec![]));
     }
 

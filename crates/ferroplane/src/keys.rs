@@ -9,8 +9,7 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::issuer::{self, ServiceAccountKey};
-use crate::root_dir::{self, read_if_exists, write_atomically};
+use crate::root_dir::{self, write_atomically};
 
 pub use serving::load_or_create_serving_cert;
 
@@ -22,7 +21,7 @@ pub enum Error {
     Read { path: PathBuf, source: std::io::Error },
     #[error("{path} exists but {other} is missing; restore it or remove both")]
     MissingKeyFile { path: PathBuf, other: PathBuf },
-    #[error("{path} contains no private or public key in PEM format (RSA or ECDSA)")]
+    #[error("{path} contains no private key in PEM format")]
     NoKey { path: PathBuf },
     #[error("cannot create a certificate")]
     Certificate(#[from] rcgen::Error),
@@ -46,40 +45,13 @@ pub fn read_cert_and_key(certificate: &Path, key: &Path) -> Result<ServingCert, 
     Ok(ServingCert { certificate: read(certificate)?, key: read(key)? })
 }
 
-/// Loads and validates the service account keys in `paths`. If there are none, uses `sa.key` in the
-/// root directory, generating an ECDSA P-256 key if necessary. Tokens are not implemented yet.
-pub fn service_account_keys(
-    root: Option<&Path>,
-    paths: &[PathBuf],
-) -> Result<Vec<ServiceAccountKey>, Error> {
-    if paths.is_empty()
-        && let Some(root) = root
-    {
-        let path = root.join("sa.key");
-        let read =
-            read_if_exists(&path).map_err(|source| Error::Read { path: path.clone(), source })?;
-        let content = match read {
-            Some(content) => content,
-            None => {
-                let generated = generate_key()?.into_bytes();
-                write_atomically(&path, &generated, 0o600)?;
-                generated
-            }
-        };
-        return parse_key_file(&path, &content);
+/// Returns the path of `sa.key` in the root directory, and generates the key if it is missing.
+pub fn ensure_service_account_key(root: &Path) -> Result<PathBuf, Error> {
+    let path = root.join("sa.key");
+    if !path.try_exists().map_err(|source| Error::Read { path: path.clone(), source })? {
+        write_atomically(&path, generate_key()?.as_bytes(), 0o600)?;
     }
-    let mut keys = Vec::new();
-    for path in paths {
-        let content =
-            std::fs::read(path).map_err(|source| Error::Read { path: path.clone(), source })?;
-        keys.extend(parse_key_file(path, &content)?);
-    }
-    Ok(keys)
-}
-
-fn parse_key_file(path: &Path, content: &[u8]) -> Result<Vec<ServiceAccountKey>, Error> {
-    let keys = issuer::parse_keys(content);
-    if keys.is_empty() { Err(Error::NoKey { path: path.to_owned() }) } else { Ok(keys) }
+    Ok(path)
 }
 
 /// Generates an ECDSA key in RFC 5915 format. Go kcp would not start with a PKCS #8 file, because
@@ -102,14 +74,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn service_account_keys_are_checked() {
+    fn service_account_key_is_generated_once() {
         let dir = tempfile::tempdir().unwrap();
-        service_account_keys(Some(dir.path()), &[]).unwrap();
+        ensure_service_account_key(dir.path()).unwrap();
         let generated = std::fs::read(dir.path().join("sa.key")).unwrap();
         assert!(generated.starts_with(b"-----BEGIN EC PRIVATE KEY-----\nM"));
-        service_account_keys(Some(dir.path()), &[]).unwrap();
+        ensure_service_account_key(dir.path()).unwrap();
         assert_eq!(std::fs::read(dir.path().join("sa.key")).unwrap(), generated);
-        std::fs::write(dir.path().join("sa.key"), "not a key").unwrap();
-        assert!(matches!(service_account_keys(Some(dir.path()), &[]), Err(Error::NoKey { .. })));
     }
 }

@@ -14,6 +14,7 @@ use fp_verbs::limits::fairness::{self, Limits};
 
 use self::shutdown::ShutdownOptions;
 use crate::audit::AuditOptions;
+use crate::auth::options::AuthOptions;
 use crate::flags::{Args, Error};
 use crate::{feature_gates, machine, unenforced};
 
@@ -42,6 +43,7 @@ pub struct Tls {
     /// Cipher suites, using Go's names. Empty means the default set.
     pub cipher_suites: Vec<String>,
     pub client_ca: Option<PathBuf>,
+    pub proxy_ca: Option<PathBuf>,
     pub http2: bool,
     pub h2_streams_max: u32,
 }
@@ -68,12 +70,9 @@ pub struct Options {
     pub shard_external_url: Option<String>,
     pub shard_virtual_workspace_url: Option<String>,
     pub tls: Tls,
-    pub service_account_keys: Vec<PathBuf>,
+    pub auth: AuthOptions,
     pub root_ca: Option<PathBuf>,
-    pub token_file: Option<PathBuf>,
-    pub anonymous: bool,
-    pub allow_paths: Vec<String>,
-    /// The internal networks in which users' webhooks may be called.
+    /// The internal networks in which users' webhooks and OIDC issuers may be called.
     pub outbound_networks: Vec<Network>,
     pub sizes: SizeLimits,
     pub kubeconfig: Option<PathBuf>,
@@ -130,17 +129,12 @@ impl Options {
             bind: address(flags)?,
             port: port(flags)?,
             external_hostname: flags.non_empty("external-hostname").map(str::to_owned),
-            shard_base_url: url(flags, "shard-base-url")?,
-            shard_external_url: url(flags, "shard-external-url")?,
-            shard_virtual_workspace_url: url(flags, "shard-virtual-workspace-url")?,
+            shard_base_url: flags.https_url("shard-base-url")?,
+            shard_external_url: flags.https_url("shard-external-url")?,
+            shard_virtual_workspace_url: flags.https_url("shard-virtual-workspace-url")?,
             tls: tls(flags, root.as_deref())?,
-            service_account_keys: service_account_keys(flags),
+            auth: AuthOptions::from_flags(flags)?,
             root_ca: flags.non_empty("root-ca-file").map(PathBuf::from),
-            token_file: flags.non_empty("token-auth-file").map(PathBuf::from),
-            anonymous: flags.bool("anonymous-auth", true)?,
-            allow_paths: flags
-                .list("authorization-always-allow-paths")
-                .unwrap_or_else(|| ["/healthz", "/readyz", "/livez"].map(str::to_owned).into()),
             outbound_networks: outbound_networks(flags)?,
             sizes: sizes(flags)?,
             kubeconfig: in_root(flags.non_empty("kubeconfig-path").unwrap_or("admin.kubeconfig")),
@@ -198,16 +192,6 @@ fn port(flags: &Args<'_>) -> Result<u16, Error> {
     }
 }
 
-fn url(flags: &Args<'_>, flag: &'static str) -> Result<Option<String>, Error> {
-    match flags.non_empty(flag) {
-        None => Ok(None),
-        Some(text) if text.starts_with("https://") && text.len() > "https://".len() => {
-            Ok(Some(text.trim_end_matches('/').to_owned()))
-        }
-        Some(text) => Err(Error::value(flag, text, "must be an https:// URL")),
-    }
-}
-
 fn tls(flags: &Args<'_>, root: Option<&Path>) -> Result<Tls, Error> {
     let cert_and_key =
         match (flags.non_empty("tls-cert-file"), flags.non_empty("tls-private-key-file")) {
@@ -245,6 +229,7 @@ fn tls(flags: &Args<'_>, root: Option<&Path>) -> Result<Tls, Error> {
         tls13_only,
         cipher_suites: flags.list("tls-cipher-suites").unwrap_or_default(),
         client_ca: flags.non_empty("client-ca-file").map(PathBuf::from),
+        proxy_ca: flags.non_empty("requestheader-client-ca-file").map(PathBuf::from),
         http2: !flags.bool("disable-http2-serving", false)?,
         h2_streams_max: flags.number("http2-max-streams-per-connection", 250)?,
     })
@@ -253,10 +238,8 @@ fn tls(flags: &Args<'_>, root: Option<&Path>) -> Result<Tls, Error> {
 /// Parses `cert,key` or `cert,key:name,name`. The flag is repeated for each certificate
 /// (apiserver's `NamedCertKey`).
 fn sni_certificates(flags: &Args<'_>) -> Result<Vec<(PathBuf, PathBuf, Vec<String>)>, Error> {
-    let values = flags.0.get_many::<String>("tls-sni-cert-key");
-    values
-        .into_iter()
-        .flatten()
+    flags
+        .all("tls-sni-cert-key")
         .map(|text| {
             let (cert_and_key, names) = text.split_once(':').unwrap_or((text, ""));
             let (cert, key) = cert_and_key.split_once(',').ok_or_else(|| {
@@ -266,19 +249,6 @@ fn sni_certificates(flags: &Args<'_>) -> Result<Vec<(PathBuf, PathBuf, Vec<Strin
             Ok((cert.into(), key.into(), names))
         })
         .collect()
-}
-
-fn service_account_keys(flags: &Args<'_>) -> Vec<PathBuf> {
-    let mut keys: Vec<PathBuf> = flags
-        .list("service-account-key-file")
-        .unwrap_or_default()
-        .iter()
-        .map(PathBuf::from)
-        .collect();
-    for flag in ["service-account-private-key-file", "service-account-signing-key-file"] {
-        keys.extend(flags.non_empty(flag).map(PathBuf::from));
-    }
-    keys
 }
 
 /// Parses the election flags. Applies client-go's checks, and requires a duration that a Lease can

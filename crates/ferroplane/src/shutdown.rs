@@ -41,7 +41,8 @@ pub struct RunningServer {
     pub pump: JoinHandle<()>,
     pub store: Arc<dyn Store>,
     pub auditor: Option<Arc<Auditor>>,
-    pub usage_log: JoinHandle<()>,
+    /// The periodic tasks: the usage log, and the reloading of keys.
+    pub housekeeping: [JoinHandle<()>; 2],
 }
 
 impl RunningServer {
@@ -89,7 +90,7 @@ impl RunningServer {
         }
         self.pump.abort();
         self.store.close().await;
-        self.usage_log.abort();
+        self.housekeeping.iter().for_each(JoinHandle::abort);
         flush(self.auditor).await;
         info!("stopped");
     }

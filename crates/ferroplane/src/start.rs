@@ -8,8 +8,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use fp_auth::Authenticator;
-use fp_auth::authenticate::{CertAuthenticator, Chain, TokenFile};
 use fp_controllers::context::ControllerContext;
 use fp_controllers::routes;
 use fp_controllers::table::CONTROLLERS;
@@ -32,6 +30,7 @@ use tracing::warn;
 use crate::address::{self, Urls};
 use crate::admin::{self, Accounts};
 use crate::audit::AuditOptions;
+use crate::auth::Auth;
 use crate::leadership::{IDENTITY, LeaderTasks, Leadership, StartControllers};
 use crate::object_reader::ObjectReader;
 use crate::options::shutdown::ShutdownOptions;
@@ -40,8 +39,7 @@ use crate::progress::Progress;
 use crate::root_dir::{self, RootDir};
 use crate::shutdown::{RunningServer, stop_signals};
 use crate::{
-    bootstrap, issuer, keys, logging, metrics, mounts, surface, threads, traces, unenforced,
-    version,
+    bootstrap, keys, logging, metrics, mounts, surface, threads, traces, unenforced, version,
 };
 
 /// Log buffering stops if a startup step takes longer than this.
@@ -90,8 +88,7 @@ async fn serve(
 ) -> Result<()> {
     let host = address::external_host(options);
     let cert = serving_cert(options, &host)?;
-    let service_account_keys =
-        keys::service_account_keys(root.map(RootDir::path), &options.service_account_keys)?;
+    let auth = Auth::load(&options.auth, root, &options.outbound_networks)?;
     let tls = tls_options(options, &cert)?;
     let tls = Arc::new(Tls::new(&tls).with_context(|| tls_error_context(options))?);
     let accounts = accounts(options, root)?;
@@ -118,14 +115,17 @@ async fn serve(
     let informer = backend.informer().clone();
     progress.step(&format!("Store read at revision {}", informer.revision()));
 
-    let authenticator = authenticator(options, accounts.as_ref())?;
+    let networks = address::outbound_networks(options, &urls);
+    let admin_tokens = accounts.as_ref().map(Accounts::authenticator);
+    let authentication = auth.authentication(admin_tokens, &backend, &indexes, networks.clone());
+    let tokens = authentication.tokens.clone();
     let surface = surface::wire(
         backend.clone(),
         informer.clone(),
         &indexes,
-        authenticator.clone(),
-        options.allow_paths.clone(),
-        address::outbound_networks(options, &urls),
+        &auth,
+        tokens,
+        networks,
         auditor.clone(),
     );
     let ready = Arc::new(AtomicBool::new(false));
@@ -134,21 +134,24 @@ async fn serve(
         fairness: options.fairness,
         join_trace: options.tracing_file.is_some().then_some(traces::join),
         profiling: options.profiling,
-        authenticator,
-        health: health(&backend, &ready),
+        authentication,
+        health: auth.add_health_checks(health(&backend, &ready)),
         version: version::document(),
-        openid: issuer::documents(&service_account_keys, &urls.external_address),
+        openid: auth.openid(&urls.external_address),
         started: fp_go::time::now(),
         external_address: urls.external_address.clone(),
         goaway_chance: options.goaway_chance,
         ready_during_shutdown: options.shutdown.leaves_idle_connections(),
     });
     metrics::register(SHARD, backend.clone(), indexes.clone())?;
-    let usage_log = background.spawn(metrics::log_expensive_workspaces(surface.clone()));
+    let controller_config = controller_config(&urls, root_ca(options, &cert)?, &auth);
+    let housekeeping = [
+        background.spawn(metrics::log_expensive_workspaces(surface.clone())),
+        tokio::spawn(auth.keep_current()),
+    ];
     starting.finish(server.clone());
-    let root_ca = root_ca(options, &cert)?;
     let leader_tasks = Arc::new(LeaderTasks {
-        start_controllers: controllers(&informer, &indexes, &urls, root_ca, background.clone()),
+        start_controllers: controllers(&informer, &indexes, controller_config, background.clone()),
         bootstrap: bootstrap_config(options, &urls),
         reader: ObjectReader(informer.clone()),
         surface,
@@ -162,7 +165,7 @@ async fn serve(
 
     let uses_election = leadership.uses_election();
     let mut running =
-        RunningServer { serving, server, leadership, pump, store, auditor, usage_log };
+        RunningServer { serving, server, leadership, pump, store, auditor, housekeeping };
     let mut stop = stop_signals()?;
     let bootstrapping = pin!(ensure_bootstrapped(&leader_tasks, uses_election));
     tokio::select! {
@@ -286,17 +289,6 @@ fn accounts(options: &Options, root: Option<&RootDir>) -> Result<Option<Accounts
     Ok(Some(Accounts::load(files, options.has_battery("user"))?))
 }
 
-fn authenticator(options: &Options, accounts: Option<&Accounts>) -> Result<Arc<dyn Authenticator>> {
-    let mut authenticators: Vec<Arc<dyn Authenticator>> = vec![Arc::new(CertAuthenticator)];
-    if let Some(accounts) = accounts {
-        authenticators.push(Arc::new(accounts.authenticator()));
-    }
-    if let Some(path) = &options.token_file {
-        authenticators.push(Arc::new(TokenFile::load(path)?));
-    }
-    Ok(Arc::new(Chain { authenticators, anonymous: options.anonymous }))
-}
-
 fn serving_cert(options: &Options, host: &str) -> Result<keys::ServingCert> {
     Ok(match &options.tls.cert_and_key {
         Some((certificate, key)) => keys::read_cert_and_key(certificate, key)?,
@@ -309,8 +301,16 @@ fn serving_cert(options: &Options, host: &str) -> Result<keys::ServingCert> {
 
 /// Describes the TLS files, as context for an error.
 fn tls_error_context(options: &Options) -> String {
-    if let Some(client_ca) = &options.tls.client_ca {
-        return format!("cannot serve TLS with --client-ca-file={}", client_ca.display());
+    let flags = [
+        ("client-ca-file", &options.tls.client_ca),
+        ("requestheader-client-ca-file", &options.tls.proxy_ca),
+    ];
+    let describe = |(flag, file): (_, &Option<PathBuf>)| {
+        Some(format!("--{flag}={}", file.as_ref()?.display()))
+    };
+    let bundles: Vec<String> = flags.into_iter().filter_map(describe).collect();
+    if !bundles.is_empty() {
+        return format!("cannot serve TLS with {}", bundles.join(" and "));
     }
     match (&options.tls.cert_and_key, &options.tls.cert_dir) {
         (Some((certificate, key)), _) => {
@@ -336,10 +336,19 @@ fn tls_options(options: &Options, cert: &keys::ServingCert) -> Result<TlsOptions
     let sni = options.tls.sni.iter().map(|(certificate, key, names)| {
         Ok((names.clone(), pem(&keys::read_cert_and_key(certificate, key)?)))
     });
+    let client_ca = options.tls.client_ca.as_ref().map(read).transpose()?;
+    let proxy_ca = options.tls.proxy_ca.as_ref().map(read).transpose()?;
+    let allows_any_proxy =
+        options.auth.proxy_headers.as_ref().is_some_and(|proxy| proxy.allowed_names.is_empty());
+    ensure!(
+        !(allows_any_proxy && client_ca == proxy_ca),
+        "--requestheader-allowed-names must list the proxies, because --requestheader-client-ca-file and --client-ca-file are the same"
+    );
     Ok(TlsOptions {
         default: pem(cert),
         sni: sni.collect::<Result<_>>()?,
-        client_ca: options.tls.client_ca.as_ref().map(read).transpose()?,
+        client_ca,
+        proxy_ca,
         min_version: if options.tls.tls13_only { "VersionTLS13".into() } else { String::new() },
         cipher_suites: options.tls.cipher_suites.clone(),
         curves: Vec::new(),
@@ -396,25 +405,32 @@ fn health(backend: &Arc<StoreBackend>, ready: &Arc<AtomicBool>) -> Health {
         .with("poststarthook/kcp-bootstrap-policy", Scope::Ready, bootstrapped)
 }
 
-/// Returns a function that starts the controllers. It is called each time this server becomes the
-/// leader.
-fn controllers(
-    informer: &Arc<Informer>,
-    indexes: &Indexes,
+fn controller_config(
     urls: &Urls,
     root_ca_pem: String,
-    background: Handle,
-) -> StartControllers {
-    let (informer, resolver) = (informer.clone(), indexes.resolver.clone());
-    let consumers = indexes.consumers.clone();
-    let (types, paths) = (indexes.type_lookup(), indexes.paths.clone());
-    let config = fp_controllers::context::Config {
+    auth: &Auth,
+) -> fp_controllers::context::Config {
+    fp_controllers::context::Config {
         shard_name: SHARD.into(),
         base_url: urls.base.clone(),
         external_url: urls.external.clone(),
         virtual_workspace_url: urls.virtual_workspace.clone(),
         root_ca_pem,
-    };
+        token_issuer: auth.token_issuer.clone(),
+    }
+}
+
+/// Returns a function that starts the controllers. It is called each time this server becomes the
+/// leader.
+fn controllers(
+    informer: &Arc<Informer>,
+    indexes: &Indexes,
+    config: fp_controllers::context::Config,
+    background: Handle,
+) -> StartControllers {
+    let (informer, resolver) = (informer.clone(), indexes.resolver.clone());
+    let consumers = indexes.consumers.clone();
+    let (types, paths) = (indexes.type_lookup(), indexes.paths.clone());
     Box::new(move |client| {
         let context = Arc::new(ControllerContext {
             informer: informer.clone(),

@@ -142,6 +142,7 @@ fn tls(files: &TlsFiles) -> Result<Tls> {
         default: CertAndKey { chain: cert.certificate, key: cert.key },
         sni: Vec::new(),
         client_ca: ca.transpose()?,
+        proxy_ca: None,
         min_version: String::new(),
         cipher_suites: Vec::new(),
         curves: Vec::new(),

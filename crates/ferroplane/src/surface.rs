@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fp_admission::Chain;
+use fp_admission::certificates::Certificates;
 use fp_admission::namespace::{NamespaceState, ReadNamespace};
 use fp_admission::rbac_escalation::{RbacEscalation, RoleRules};
+use fp_auth::login;
 use fp_auth::rbac::Rbac;
-use fp_auth::union::{AllowGroups, AllowPaths, Union};
-use fp_auth::{Authenticator, Authorizer};
 use fp_base::{ClusterName, Gr};
 use fp_informer::Informer;
 use fp_kcp::admission::{self, PluginContext};
@@ -19,15 +19,12 @@ use fp_object::status::Status;
 use fp_registry::store::StoreBackend;
 use fp_verbs::Surface;
 use fp_verbs::limits::pool::Pool;
-use fp_verbs::surface::TokenReviewer;
 use fp_verbs::webhook_client::{WebhookClient, WebhookResponse};
 use tracing::warn;
 
-use crate::issuer::ISSUER;
+use crate::auth::Auth;
 use crate::object_reader::ObjectReader;
 
-/// The members of this group may do everything (kcp's AlwaysAllowGroups).
-const MASTERS: &str = "system:masters";
 /// The timeout for one webhook call. The request as a whole times out after a minute.
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -36,16 +33,12 @@ pub fn wire(
     backend: Arc<StoreBackend>,
     informer: Arc<Informer>,
     indexes: &Indexes,
-    authenticator: Arc<dyn Authenticator>,
-    allow_paths: Vec<String>,
+    auth: &Auth,
+    authenticators: Arc<login::Chain>,
     outbound_networks: Vec<Network>,
     auditor: Option<Arc<fp_audit::Auditor>>,
 ) -> Arc<Surface> {
-    let authorizer: Arc<dyn Authorizer> = Arc::new(Union(vec![
-        Arc::new(AllowGroups(vec![MASTERS.into()])),
-        Arc::new(AllowPaths(allow_paths)),
-        Arc::new(indexes.authorizer()),
-    ]));
+    let authorizer = auth.authorizer(indexes);
     let pool = Arc::<Pool>::default();
     let context = PluginContext {
         clusters: indexes.clusters.clone(),
@@ -61,6 +54,7 @@ pub fn wire(
         pool: pool.clone(),
     };
     let mut plugins = admission::plugins(&context);
+    plugins.push(Arc::new(Certificates(authorizer.clone())));
     let role_rules = role_rules(indexes.rbac.clone());
     plugins.push(Arc::new(RbacEscalation { authorizer: authorizer.clone(), role_rules }));
     Arc::new(Surface {
@@ -74,7 +68,8 @@ pub fn wire(
         write_locks: Arc::default(),
         pool,
         gate: None,
-        token_reviewer: Arc::new(TokenReviewer { authenticator, audience: ISSUER.into() }),
+        authenticators,
+        token_issuer: auth.token_issuer.clone(),
         auditor,
         usage: Arc::default(),
     })

@@ -3,6 +3,7 @@
 //! This crate has no access to stores or transports. Plugins receive closures for reading and
 //! writing when the server is wired up.
 
+pub mod certificates;
 pub mod namespace;
 pub mod rbac_escalation;
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! Sources: apiserver's `audit/policy/checker.go` and `apis/audit/validation`.
 
-use fp_auth::Attributes;
+use fp_auth::{Attributes, User, effective};
 use serde::Deserialize;
 use serde::de::{Error, IgnoredAny};
 
@@ -114,7 +114,14 @@ impl Policy {
 
     /// Applies the first rule that matches. Returns `None` if the request is not recorded.
     pub fn evaluate(&self, request: &Attributes<'_>) -> Option<RequestAuditConfig> {
-        let rule = self.rules.iter().find(|rule| rule.matches(request))?;
+        let first = |request: &Attributes<'_>| self.rules.iter().find(|rule| rule.matches(request));
+        let mut rule = first(request);
+        if let Some(user) = vouched_identity(request.user) {
+            // A tenant must not escape the log by naming a user like one that is exempt.
+            let rules = first(&Attributes { user: &user, ..*request }).into_iter().chain(rule);
+            rule = rules.max_by_key(|rule| rule.level);
+        }
+        let rule = rule?;
         let omitted = self.omit_stages.iter().chain(&rule.omit_stages);
         Some(RequestAuditConfig {
             level: rule.level.filter(|level| *level != Level::None)?,
@@ -122,6 +129,16 @@ impl Policy {
             omitted_stages: omitted.fold(0, |bits, stage| bits | (1 << *stage as u8)),
         })
     }
+}
+
+/// Returns the part of a service account or of a workspace's own user that its tenant cannot choose.
+fn vouched_identity(user: &User) -> Option<User> {
+    let home = effective::home(user)?;
+    let mut vouched = User::new(&effective::global_name(&user.name, home).unwrap_or_default(), &[]);
+    let is_fixed =
+        |group: &&String| [fp_auth::AUTHENTICATED, "system:serviceaccounts"].contains(&&***group);
+    vouched.groups.extend(user.groups.iter().filter(is_fixed).cloned());
+    Some(vouched)
 }
 
 impl Rule {
@@ -234,6 +251,21 @@ mod tests {
             want,
             "{conditions}"
         );
+    }
+
+    #[test]
+    fn tenants_cannot_choose_an_exempt_name() {
+        let exempt = "monitoring, 'system:serviceaccount:n:a', 'system:kcp:serviceaccount:one:n:a'";
+        let policy =
+            parse(&format!("level: None, users: [{exempt}]}}, {{level: Metadata")).unwrap();
+        let is_recorded = |name: &str, home: Option<&str>| {
+            let mut user = User::new(name, &[]);
+            user.extra.extend(home.map(|home| (effective::CLUSTER_NAME.into(), vec![home.into()])));
+            policy.evaluate(&Attributes::for_path(&user, None, "get", "/api")).is_some()
+        };
+        assert!(!is_recorded("monitoring", None) && is_recorded("monitoring", Some("one")));
+        assert!(!is_recorded("system:serviceaccount:n:a", Some("one")));
+        assert!(is_recorded("system:serviceaccount:n:a", Some("two")));
     }
 
     #[test]

@@ -24,7 +24,8 @@ const WARRANT_DEPTH_MAX: usize = 8;
 /// The maximum number of effective identities per caller.
 const IDENTITIES_MAX: usize = 64;
 
-const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
+/// The prefix of a service account's name in its own cluster.
+pub const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
 
 #[derive(serde::Deserialize, serde::Serialize, Default)]
 #[serde(default)]
@@ -51,6 +52,31 @@ fn extra<'a>(user: &'a User, key: &str) -> &'a [String] {
 
 pub fn is_service_account(user: &User) -> bool {
     user.name.starts_with(SERVICE_ACCOUNT)
+}
+
+/// Returns the cluster that a service account belongs to, or whose issuer has logged a user in.
+pub fn home(user: &User) -> Option<&str> {
+    match extra(user, CLUSTER_NAME) {
+        [home] => Some(home),
+        _ => None,
+    }
+}
+
+/// Returns whether a tenant may have chosen the user's name and groups.
+pub fn is_chosen_by_tenant(user: &User) -> bool {
+    home(user).is_some() || user.impersonator.is_some()
+}
+
+/// Records the cluster that vouches for a user, and limits the user's name and groups to it.
+pub fn confine(user: &mut User, cluster: &ClusterName) {
+    user.extra.insert(CLUSTER_NAME.into(), vec![cluster.to_string()]);
+    user.extra.insert(SCOPES.into(), vec![format!("cluster:{cluster}")]);
+}
+
+/// Returns the name by which other clusters refer to a service account of the cluster `home`, or
+/// `None` if `name` is not a service account.
+pub fn global_name(name: &str, home: &str) -> Option<String> {
+    Some(["system:kcp:serviceaccount:", home, ":", name.strip_prefix(SERVICE_ACCOUNT)?].concat())
 }
 
 /// Returns whether a service account belongs to another cluster. An account without a home cluster
@@ -88,13 +114,13 @@ fn cluster_groups(user: &User) -> Vec<String> {
 }
 
 /// Returns the caller's effective identities in `cluster`. A role binding applies if it matches any
-/// of them.
-pub fn users<'a>(user: &'a User, cluster: &ClusterName) -> Vec<Cow<'a, User>> {
+/// of them. Outside any cluster, no scope applies.
+pub fn users<'a>(user: &'a User, cluster: Option<&ClusterName>) -> Vec<Cow<'a, User>> {
     if user.extra.is_empty() && !is_service_account(user) {
         return vec![Cow::Borrowed(user)];
     }
     let mut collector = IdentityCollector::default();
-    collector.add(Cow::Borrowed(user), cluster.as_str(), 0);
+    collector.add(Cow::Borrowed(user), cluster.map_or("*", ClusterName::as_str), 0);
     if collector.authenticated {
         let mut groups = vec![AUTHENTICATED.to_owned()];
         groups.extend(cluster_groups(user));
@@ -123,11 +149,7 @@ impl<'a> IdentityCollector<'a> {
             return;
         }
         let warrants: Vec<String> = extra(&user, WARRANT).to_vec();
-        if is_service_account(&user)
-            && let [home] = extra(&user, CLUSTER_NAME)
-        {
-            self.users.push(Cow::Owned(global_service_account(&user, home)));
-        }
+        let global = global_service_account(&user);
         if in_scope(&user, cluster) {
             self.users.push(user);
         } else if user.in_group(AUTHENTICATED) {
@@ -135,6 +157,7 @@ impl<'a> IdentityCollector<'a> {
         } else {
             self.unauthenticated = true;
         }
+        self.users.extend(global.map(Cow::Owned));
         for text in warrants {
             let Some(mut other) = parse_warrant(&text) else { continue };
             if is_service_account(&other) && extra(&other, CLUSTER_NAME).is_empty() {
@@ -148,17 +171,12 @@ impl<'a> IdentityCollector<'a> {
 }
 
 /// Returns the identity by which other clusters refer to a service account.
-fn global_service_account(user: &User, home: &str) -> User {
-    let rest = user.name.strip_prefix(SERVICE_ACCOUNT).unwrap_or(&user.name);
+pub fn global_service_account(user: &User) -> Option<User> {
+    let name = global_name(&user.name, home(user)?)?;
     let mut groups: Vec<String> =
         user.groups.iter().filter(|g| *g == AUTHENTICATED).cloned().collect();
     groups.extend(cluster_groups(user));
-    User {
-        name: format!("system:kcp:serviceaccount:{home}:{rest}"),
-        groups,
-        extra: user.extra.clone(),
-        ..User::default()
-    }
+    Some(User { name, groups, extra: user.extra.clone(), ..User::default() })
 }
 
 /// Prefixes the user's name, groups and warrants, as required for evaluating a maximal permission
@@ -168,24 +186,22 @@ pub fn prefixed(user: &User, prefix: &str) -> User {
 }
 
 fn prefixed_at_depth(user: &User, prefix: &str, depth: usize) -> User {
-    let mut name = format!("{prefix}{}", user.name);
-    if is_service_account(user) {
-        match extra(user, CLUSTER_NAME) {
-            [home] => name = format!("{prefix}{}", global_service_account(user, home).name),
-            _ => {
-                let group =
-                    if user.in_group(AUTHENTICATED) { AUTHENTICATED } else { UNAUTHENTICATED };
-                return User::new(&format!("{prefix}{ANONYMOUS}"), &[&format!("{prefix}{group}")]);
-            }
-        }
+    let global = home(user).and_then(|home| global_name(&user.name, home));
+    if is_service_account(user) && global.is_none() {
+        let group = if user.in_group(AUTHENTICATED) { AUTHENTICATED } else { UNAUTHENTICATED };
+        return User::new(&format!("{prefix}{ANONYMOUS}"), &[&format!("{prefix}{group}")]);
     }
     let mut out = User {
-        name,
+        name: format!("{prefix}{}", global.as_ref().unwrap_or(&user.name)),
         uid: user.uid.clone(),
         groups: user.groups.iter().map(|g| format!("{prefix}{g}")).collect(),
         extra: user.extra.clone(),
         ..User::default()
     };
+    if global.is_some() {
+        // A service account's global name is valid in every cluster.
+        out.extra.remove(SCOPES);
+    }
     if let Some(warrants) = out.extra.remove(WARRANT)
         && depth < WARRANT_DEPTH_MAX
     {
@@ -211,7 +227,7 @@ pub fn warrant(user: User) -> String {
 
 /// Returns whether any of the caller's effective identities is in `group`.
 pub fn in_group(user: &User, cluster: &ClusterName, group: &str) -> bool {
-    users(user, cluster).iter().any(|u| u.in_group(group))
+    users(user, Some(cluster)).iter().any(|u| u.in_group(group))
 }
 
 #[cfg(test)]
@@ -220,7 +236,7 @@ mod tests {
 
     fn check(user: &User, cluster: &str, want: &[&str]) {
         let cluster = ClusterName::parse(cluster).unwrap();
-        let mut got: Vec<String> = users(user, &cluster)
+        let mut got: Vec<String> = users(user, Some(&cluster))
             .iter()
             .map(|u| format!("{} {}", u.name, u.groups.join("+")))
             .collect();

@@ -2,17 +2,21 @@
 //!
 //! This crate is independent of HTTP and workspaces.
 
-pub mod authenticate;
+pub mod cache;
 pub mod effective;
+pub mod fixed;
+pub mod login;
 pub mod rbac;
 pub mod rules;
 pub mod union;
+pub mod webhook;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use fp_base::well_known::DERIVED_USER_PREFIX;
 use fp_base::{ClusterName, ClusterScope};
 
 /// The identity of a caller (`authentication/user.Info`).
@@ -36,6 +40,17 @@ pub const UNAUTHENTICATED: &str = "system:unauthenticated";
 /// The name of a caller without credentials.
 pub const ANONYMOUS: &str = "system:anonymous";
 
+/// The extra that identifies the token or certificate behind a request, for audit.
+pub const CREDENTIAL_ID: &str = "authentication.kubernetes.io/credential-id";
+
+/// Returns whether a user or group name is one that the server grants permissions to, so that
+/// tenants must not be able to assume it.
+pub fn is_reserved_name(name: &str) -> bool {
+    // A proxy that forwards the name in a header would trim it.
+    let name = name.trim_start();
+    name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX)
+}
+
 impl User {
     /// Returns the user for a caller without credentials.
     pub fn anonymous() -> Self {
@@ -47,6 +62,15 @@ impl User {
         Self { name: name.into(), groups, ..Self::default() }
     }
 
+    /// Adds the group `system:authenticated`, unless the user is explicitly anonymous.
+    pub fn authenticated(mut self) -> Self {
+        let is_anonymous = self.name == ANONYMOUS || self.in_group(UNAUTHENTICATED);
+        if !is_anonymous && !self.in_group(AUTHENTICATED) {
+            self.groups.push(AUTHENTICATED.to_owned());
+        }
+        self
+    }
+
     pub fn in_group(&self, group: &str) -> bool {
         self.groups.iter().any(|g| g == group)
     }
@@ -54,8 +78,18 @@ impl User {
     /// Returns the combined length of the groups and extras. An impersonating caller controls this
     /// size.
     pub fn attribute_bytes(&self) -> usize {
-        let extras = self.extra.keys().chain(self.extra.values().flatten());
-        self.groups.iter().chain(extras).map(String::len).sum()
+        self.attributes().map(String::len).sum()
+    }
+
+    /// Estimates the memory that the user occupies.
+    pub fn memory_bytes(&self) -> usize {
+        const STRING_OVERHEAD_BYTES: usize = 40;
+        let texts = self.attributes().chain([&self.name, &self.uid]);
+        texts.map(|text| STRING_OVERHEAD_BYTES + text.len()).sum()
+    }
+
+    fn attributes(&self) -> impl Iterator<Item = &String> {
+        self.groups.iter().chain(self.extra.keys()).chain(self.extra.values().flatten())
     }
 
     /// Returns whether the user is in `system:masters`, which grants all permissions.
@@ -137,6 +171,9 @@ pub struct Verdict {
     pub checks: Vec<Check>,
     /// The user that the request continues as, if a virtual workspace chooses another one.
     pub acts_as: Option<Arc<User>>,
+    /// Set if an authorizer could not be asked. Unless another one allows the request, it fails
+    /// with a 500.
+    pub error: Option<&'static str>,
 }
 
 /// One check of an authorizer.
@@ -157,7 +194,14 @@ impl Check {
 
 impl Verdict {
     pub fn new(decision: Decision, reason: impl Into<String>) -> Self {
-        Self { decision, reason: reason.into(), hint: "", checks: Vec::new(), acts_as: None }
+        Self {
+            decision,
+            reason: reason.into(),
+            hint: "",
+            checks: Vec::new(),
+            acts_as: None,
+            error: None,
+        }
     }
 
     pub fn allow(reason: impl Into<String>) -> Self {
@@ -208,27 +252,3 @@ pub struct PolicyRule {
     #[serde(rename = "nonResourceURLs")]
     pub non_resource_urls: Vec<String>,
 }
-
-/// The credentials presented with a request.
-#[derive(Clone, Debug, Default)]
-pub struct Credentials<'a> {
-    /// The bearer token, without its prefix.
-    pub token: Option<&'a str>,
-    /// The DER-encoded client certificate, already verified against the client CA.
-    pub client_cert: Option<&'a [u8]>,
-}
-
-/// Maps credentials to a user. Returns `Ok(None)` if it does not recognize the credentials, and an
-/// error if they are invalid.
-#[async_trait]
-pub trait Authenticator: Send + Sync + 'static {
-    async fn authenticate(
-        &self,
-        credentials: &Credentials<'_>,
-    ) -> Result<Option<User>, InvalidCredentials>;
-}
-
-/// The presented credentials are invalid. Results in a 401.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("credentials are not valid: {0}")]
-pub struct InvalidCredentials(pub String);

@@ -14,7 +14,7 @@ pub struct Union(pub Vec<Arc<dyn Authorizer>>);
 impl Authorizer for Union {
     async fn authorize(&self, attributes: &Attributes<'_>) -> Verdict {
         let mut reasons: Vec<String> = Vec::new();
-        let (mut hint, mut checks) = ("", Vec::new());
+        let (mut hint, mut checks, mut error) = ("", Vec::new(), None);
         for authorizer in &self.0 {
             let verdict = authorizer.authorize(attributes).await;
             if verdict.decision != Decision::NoOpinion {
@@ -24,11 +24,12 @@ impl Authorizer for Union {
                 hint = verdict.hint;
             }
             checks.extend(verdict.checks);
+            error = error.or(verdict.error);
             if !verdict.reason.is_empty() {
                 reasons.push(verdict.reason);
             }
         }
-        Verdict { hint, checks, ..Verdict::no_opinion(reasons.join(", ")) }
+        Verdict { hint, checks, error, ..Verdict::no_opinion(reasons.join(", ")) }
     }
 
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {

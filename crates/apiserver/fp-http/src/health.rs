@@ -20,6 +20,8 @@ pub enum Scope {
     Live,
     /// Only `/readyz`.
     Ready,
+    /// `/readyz` reports a failure of this check, but still passes.
+    Advisory,
     /// Only `/readyz/<name>`.
     ByNameOnly,
 }
@@ -168,6 +170,9 @@ impl Health {
             match check.run(root) {
                 Ok(()) => {
                     let _ = writeln!(lines, "[+]{name} ok");
+                }
+                Err(_) if check.scope == Scope::Advisory => {
+                    let _ = writeln!(lines, "[!]{name} degraded: see /{root}/{name}");
                 }
                 Err(reason) => {
                     tracing::debug!(check = name, reason, "health check failed");

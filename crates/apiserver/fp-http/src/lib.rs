@@ -11,6 +11,7 @@
 //!
 //! This crate does not access registries or stores, and does not depend on the Workspace type.
 
+mod authenticate;
 pub mod body;
 mod cached_body;
 mod deadline;
@@ -21,7 +22,7 @@ mod exchange;
 mod external;
 mod gzip;
 pub mod health;
-mod identity;
+mod impersonate;
 mod inflight;
 mod list;
 mod lookup;
@@ -31,6 +32,7 @@ mod not_found;
 mod openapi;
 mod overhead;
 mod paths;
+mod pending_logins;
 mod pipeline;
 mod pprof;
 mod resource;
@@ -41,6 +43,7 @@ mod statusz;
 mod table;
 mod watch;
 
+pub use authenticate::{Anonymous, Authentication, ProxyHeaders};
 pub use body::Body;
 pub use deadline::DEADLINE;
 pub use external::ExternalBackend;

@@ -9,8 +9,8 @@
 
 use std::sync::Arc;
 
-use fp_base::ClusterScope;
 use fp_base::url::{self, Route};
+use fp_base::{ClusterName, ClusterScope};
 use fp_object::status::{Reason, Status};
 use fp_verbs::request::Action;
 use fp_verbs::surface::{DeriveSurface, VirtualRequest};
@@ -23,7 +23,7 @@ use crate::lookup::Lookup;
 use crate::{exchange, resource};
 
 pub struct Mounts {
-    shard: Arc<Surface>,
+    pub(crate) shard: Arc<Surface>,
     /// The longest path comes first.
     table: Vec<(String, Mount)>,
 }
@@ -59,7 +59,8 @@ impl Mounts {
         self.shard.clone()
     }
 
-    /// Fills in the surface, the cluster and the action of a request.
+    /// Fills in the surface, the cluster and the action of a request. `implied` is the cluster to
+    /// use if a request to the shard names none.
     ///
     /// # Errors
     /// 400 if the target is not canonical. Other errors are deferred in the [`Lookup`].
@@ -67,6 +68,7 @@ impl Mounts {
         &self,
         context: &mut RequestContext,
         head: &Parts,
+        implied: Option<&ClusterName>,
     ) -> Result<(Destination<'_>, Lookup), Status> {
         let (path, query) =
             url::decode(exchange::target(head)).map_err(|e| Status::bad_request(e.to_string()))?;
@@ -77,6 +79,9 @@ impl Mounts {
             _ => self.find(&path),
         };
         let (mut cluster, below_cluster) = url::split_cluster(below_mount);
+        if mount.is_none() {
+            cluster = cluster.or(implied.map(ClusterName::as_str));
+        }
         if let Some(Mount::PerCluster(_)) = mount {
             if cluster.is_some_and(|name| name != "*" && name != key) {
                 return Err(Status::bad_request("the URL names two different logical clusters"));
@@ -143,7 +148,7 @@ impl Mounts {
 /// As in kcp, a virtual workspace takes a cluster name, not a path. Resolving paths there would
 /// show its users which workspaces exist.
 fn enter_virtual(context: &mut RequestContext, derive: &DeriveSurface, key: &str) -> Lookup {
-    let cluster = match (&*context.workspace, fp_base::ClusterName::parse(&context.workspace)) {
+    let cluster = match (&*context.workspace, ClusterName::parse(&context.workspace)) {
         ("*", _) => ClusterScope::All,
         (_, Ok(name)) => ClusterScope::One(name),
         (_, Err(_)) => {

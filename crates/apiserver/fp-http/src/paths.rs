@@ -23,12 +23,14 @@ const EXPOSITION: HeaderValue = HeaderValue::from_static("text/plain; version=0.
 const OPENID_CONFIGURATION: &str = "/.well-known/openid-configuration";
 const OPENID_KEYS: &str = "/openid/v1/jwks";
 
-/// The documents of service account issuer discovery.
+/// Builds the documents of service account issuer discovery, which change when keys are rotated.
 pub struct OpenId {
-    pub configuration: fp_object::Value,
+    pub configuration: Document,
     /// A JSON Web Key Set.
-    pub keys: fp_object::Value,
+    pub keys: Document,
 }
+
+type Document = Box<dyn Fn() -> Value + Send + Sync>;
 
 pub struct NonResourceHandler {
     pub health: Health,
@@ -143,10 +145,10 @@ impl NonResourceHandler {
     fn openid(
         &self,
         media: &'static str,
-        document: fn(&OpenId) -> &Value,
+        document: fn(&OpenId) -> &Document,
     ) -> Result<Response<Body>, Status> {
         let documents = self.openid.as_ref().ok_or_else(Status::no_such_resource)?;
-        let mut response = response::from_bytes(200, media, json::to_vec(document(documents)));
+        let mut response = response::from_bytes(200, media, json::to_vec(&document(documents)()));
         let cache_control = HeaderValue::from_static("public, max-age=3600");
         response.headers_mut().insert(CACHE_CONTROL, cache_control);
         Ok(response)

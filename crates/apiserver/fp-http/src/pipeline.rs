@@ -4,6 +4,8 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
 
+use fp_auth::login::Origin;
+use fp_base::ClusterName;
 use fp_net::Peer;
 use fp_object::status::Status;
 use fp_verbs::RequestContext;
@@ -22,7 +24,7 @@ use crate::body::{self, Body, RequestBody};
 use crate::exchange::Exchange;
 use crate::mounts::Destination;
 use crate::server::Server;
-use crate::{deadline, drain, identity, negotiate, not_found, overhead, resource, response};
+use crate::{deadline, drain, impersonate, negotiate, not_found, overhead, resource, response};
 
 impl Server {
     /// Handles one request. Tests call this directly, without a socket.
@@ -56,20 +58,24 @@ impl Server {
         *long_head = overhead::reserve_for_head(&self.memory, peer, head)?;
         // The surface and the cluster come first, because authentication may depend on them. If the
         // cluster does not exist, that error is held back until authorization has decided.
-        let (destination, lookup) = self.mounts.locate(context, head)?;
+        let (destination, mut lookup) = self.mounts.locate(context, head, None)?;
         if let Some(rejection) = self.drain.rejection(head) {
             return Ok(rejection);
         }
         let deadline = deadline::for_request(context)?;
         let filters = pin!(async {
-            identity::authenticate(context, &*self.authenticator, head, peer).await?;
+            let source = self.pending_logins.source(peer.addr.ip(), &context.workspace);
+            self.pending_logins.run(source, self.authentication.run(context, head, peer)).await?;
+            if let Some(home) = implied_cluster(context) {
+                (_, lookup) = self.mounts.locate(context, head, Some(&home))?;
+            }
             if long_head.is_some() {
                 // Charge the head to the authenticated user instead of the shared anonymous budget.
                 *long_head = overhead::reserve_for_head(&self.memory, peer, head)?;
             }
             // The audit policy applies to the caller, and must see a failed impersonation.
             let pending_audit = context.begin_audit();
-            if let Some(requested) = identity::parse_impersonation(&head.headers)? {
+            if let Some(requested) = impersonate::parse_impersonation(&head.headers)? {
                 Box::pin(self.impersonate(context, pacer, requested)).await?;
             }
             // Queue after authentication, because queues are per user. Queue before authorization,
@@ -112,11 +118,11 @@ impl Server {
         &self,
         context: &mut RequestContext,
         pacer: &mut Pacer,
-        requested: identity::ImpersonationRequest,
+        requested: impersonate::ImpersonationRequest,
     ) -> Result<(), Status> {
         context.is_health_check = false;
         let (surface, cluster) = (context.surface.clone(), context.cluster.clone());
-        let checks = pin!(identity::impersonate(
+        let checks = pin!(impersonate::impersonate(
             &*surface.authorizer,
             requested,
             context.caller.clone(),
@@ -227,6 +233,19 @@ impl Server {
                 body::discard(body).await;
             }
         }
+    }
+}
+
+/// Returns the cluster for a request that names none. In-cluster clients cannot add
+/// `/clusters/<name>` to their URLs, so they get the cluster of their service account.
+fn implied_cluster(context: &RequestContext) -> Option<ClusterName> {
+    match &context.login.as_ref()?.origin {
+        Origin::ServiceAccount(home)
+            if context.cluster.is_none() && context.workspace.is_empty() =>
+        {
+            (!context.is_health_check).then(|| home.clone())
+        }
+        _ => None,
     }
 }
 

@@ -4,15 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use fp_auth::Authenticator;
 use fp_verbs::limits::fairness::{Fairness, Limits};
 use fp_verbs::limits::memory::MemoryLimiter;
 
+use crate::authenticate::Authentication;
 use crate::drain::{CloseSchedule, Drain};
 use crate::health::{Health, Scope};
 use crate::inflight::Inflight;
 use crate::mounts::Mounts;
 use crate::paths::{NonResourceHandler, OpenId};
+use crate::pending_logins::PendingLogins;
 use crate::statusz::Statusz;
 use crate::{discovery, openapi};
 
@@ -30,7 +31,7 @@ pub struct Config {
     pub join_trace: Option<JoinTrace>,
     /// Serve `/debug/pprof`.
     pub profiling: bool,
-    pub authenticator: Arc<dyn Authenticator>,
+    pub authentication: Authentication,
     pub health: Health,
     /// The body of `/version`.
     pub version: fp_object::Value,
@@ -51,7 +52,8 @@ pub struct Config {
 /// The API server, independent of sockets. [`Server::handle`] handles one request.
 pub struct Server {
     pub(crate) mounts: Mounts,
-    pub(crate) authenticator: Arc<dyn Authenticator>,
+    pub(crate) authentication: Authentication,
+    pub(crate) pending_logins: PendingLogins,
     pub(crate) fairness: Option<Fairness>,
     pub(crate) memory: Arc<MemoryLimiter>,
     pub(crate) paths: NonResourceHandler,
@@ -82,11 +84,13 @@ impl Server {
             server_metrics: inflight.registry.clone(),
             profiling: config.profiling,
         };
+        let directory = config.mounts.shard.directory.clone();
         Arc::new(Self {
             mounts: config.mounts,
-            authenticator: config.authenticator,
+            authentication: config.authentication,
+            pending_logins: PendingLogins::new(),
             fairness: config.fairness.map(Fairness::new),
-            memory: Arc::default(),
+            memory: Arc::new(MemoryLimiter::new(move |cluster| directory.workspace_path(cluster))),
             paths,
             inflight,
             drain,

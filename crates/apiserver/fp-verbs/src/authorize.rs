@@ -27,8 +27,12 @@ fn check_segment(parameter: &str, text: Option<&str>) -> Result<(), Status> {
     )))
 }
 
-/// Builds Kubernetes' 403 error. Client-controlled text is HTML-escaped.
+/// Builds Kubernetes' 403 error, or a 500 if an authorizer could not be asked. Client-controlled
+/// text is HTML-escaped.
 pub fn forbidden(attributes: &Attributes<'_>, verdict: &Verdict) -> Status {
+    if let Some(error) = verdict.error {
+        return Status::internal(error);
+    }
     let user = &attributes.user.name;
     let denial = match attributes.path {
         Some(path) => format!("User {user:?} cannot {} path {path:?}", attributes.verb),

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 pub use fp_audit::Stage;
 use fp_audit::{Level, Origin, Receipt, Record};
+use fp_auth::login::Login;
 use fp_auth::{Attributes, User, Verdict};
 use fp_base::{ClusterScope, well_known};
 use fp_object::status::Status;
@@ -21,6 +22,7 @@ use tracing::Span;
 
 use crate::authorize;
 use crate::limits::keyed_lock::KeyedLock;
+use crate::limits::memory;
 use crate::report::usage::Meter;
 use crate::report::{self, Report};
 use crate::request::{Action, Request};
@@ -65,6 +67,8 @@ pub struct RequestContext {
 
     /// The authenticated user, before impersonation.
     pub caller: Arc<User>,
+    /// `None` until the caller has been authenticated, and for the server's own writes.
+    pub login: Option<Arc<Login>>,
     /// The reason why authentication failed, for the log.
     pub authentication_error: Option<String>,
     /// The user after impersonation.
@@ -89,7 +93,8 @@ pub struct Authorized(());
 
 /// See [`RequestContext::recheck`].
 pub struct Recheck {
-    gate: Gate,
+    gate: Option<Gate>,
+    login: Option<Arc<Login>>,
     action: Action,
     user: Arc<User>,
     cluster: Option<ClusterScope>,
@@ -113,10 +118,14 @@ impl Recheck {
     /// expensive, so those take turns.
     pub async fn wait_until_denied(&self) {
         static TURNS: LazyLock<KeyedLock<String>> = LazyLock::new(KeyedLock::default);
-        let payer = self.user.impersonator.as_ref().unwrap_or(&self.user);
+        if self.gate.is_none() {
+            // Without a gate, it is enough to check the login before each batch of events.
+            return std::future::pending().await;
+        }
+        let payer = memory::payer(self.user.impersonator.as_ref().unwrap_or(&self.user));
         loop {
             tokio::time::sleep(RECHECK_INTERVAL).await;
-            let _turn = TURNS.lock(payer.name.clone()).await;
+            let _turn = TURNS.lock(payer.to_string()).await;
             let started = Instant::now();
             if !self.is_allowed().await {
                 return;
@@ -127,7 +136,11 @@ impl Recheck {
     }
 
     pub async fn is_allowed(&self) -> bool {
-        (self.gate)(&self.action.attributes(&self.user, self.cluster.as_ref())).await.allowed()
+        if self.login.as_ref().is_some_and(|login| login.is_revoked()) {
+            return false;
+        }
+        let Some(gate) = &self.gate else { return true };
+        gate(&self.action.attributes(&self.user, self.cluster.as_ref())).await.allowed()
     }
 }
 
@@ -147,6 +160,7 @@ impl RequestContext {
             is_health_check: false,
             is_internal: false,
             caller: EMPTY_USER.clone(),
+            login: None,
             authentication_error: None,
             user: EMPTY_USER.clone(),
             queued: Duration::ZERO,
@@ -221,12 +235,15 @@ impl RequestContext {
         }
     }
 
-    /// Returns a handle for repeating the gate's check. A gate can revoke access, so a watch checks
-    /// again before it sends events.
+    /// Returns a handle for repeating the checks whose result can change: the gate's, and that of a
+    /// revocable login. A watch repeats them before it sends events.
     pub fn recheck(&self) -> Option<Box<Recheck>> {
-        let gate = self.surface.gate.clone()?;
-        let (user, cluster) = (self.user.clone(), self.cluster.clone());
-        Some(Box::new(Recheck { gate, action: self.action.clone(), user, cluster }))
+        let gate = self.surface.gate.clone();
+        let login = self.login.clone().filter(|login| !login.revocation_checks.is_empty());
+        (gate.is_some() || login.is_some()).then(|| {
+            let (user, cluster) = (self.user.clone(), self.cluster.clone());
+            Box::new(Recheck { gate, login, action: self.action.clone(), user, cluster })
+        })
     }
 
     /// Returns the definition of the requested resource. It is only resolved once, so all steps see

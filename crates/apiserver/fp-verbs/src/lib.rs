@@ -24,6 +24,7 @@ mod scale;
 mod serve;
 pub mod status;
 pub mod surface;
+mod token_request;
 pub mod view;
 pub mod webhook_client;
 pub mod write;

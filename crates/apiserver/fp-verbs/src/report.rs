@@ -89,8 +89,11 @@ impl Report<'_> {
             _ if logs_all => "request",
             _ => return,
         };
-        let n_skipped =
-            if logs_all { Some(0) } else { throttle::admit((&self.caller.name, self.code)) };
+        let n_skipped = if logs_all {
+            Some(0)
+        } else {
+            throttle::admit((crate::limits::memory::payer(self.caller), self.code))
+        };
         let Some(n_skipped) = n_skipped else { return };
         let user = &self.attributes.user.name;
         macro_rules! log {
@@ -106,7 +109,7 @@ impl Report<'_> {
                     cluster = self.cluster(),
                     latency = ?self.latency,
                     queued = (!self.queued.is_zero()).then(|| debug(self.queued)),
-                    error = self.error.map(|error| truncate(&error.message)),
+                    error = self.error.map(|error| self.loggable(error)),
                     denied_because = self.denied_because.map(truncate),
                     source_ip = self.source_ip.map(display),
                     user_agent = truncate(&self.request.user_agent),
@@ -117,6 +120,19 @@ impl Report<'_> {
             };
         }
         if self.code >= 500 && !is_health_check { log!(Level::WARN) } else { log!(Level::INFO) }
+    }
+
+    /// Returns the message of an error, unless it could quote a credential from the request body.
+    fn loggable<'s>(&self, error: &'s Status) -> &'s str {
+        let Attributes { resource, subresource, .. } = self.attributes;
+        let has_credentials =
+            matches!(resource, "secrets" | "tokenreviews") || subresource == "token";
+        let may_quote_body = matches!(self.code, 400 | 422 | 500);
+        if has_credentials && may_quote_body {
+            error.reason.as_str()
+        } else {
+            truncate(&error.message)
+        }
     }
 
     fn cluster(&self) -> Option<&str> {

@@ -4,8 +4,9 @@
 //! Sources: Kubernetes' `registry/authorization/*/rest.go`, `apis/authorization/validation`,
 //! `registry/authentication/selfsubjectreview`.
 
-use fp_auth::{Attributes, Credentials, Decision, User};
+use fp_auth::{Attributes, Decision, User};
 use fp_go::time;
+use fp_object::field::FieldError;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_object::{Object, Value};
@@ -16,8 +17,10 @@ use crate::request::body::{self, ExpectedType};
 use crate::request::options::{WriteKind, WriteOptions};
 use crate::resolved_request::ResolvedRequest;
 use crate::response::Response;
-use crate::surface::TokenReviewer;
 use crate::write::fields::{self, Author};
+
+/// Each of these is compared with each of the token's audiences.
+const REVIEW_AUDIENCES_MAX: usize = 256;
 
 pub async fn create(
     resolved: ResolvedRequest<'_>,
@@ -42,7 +45,7 @@ pub async fn create(
         }
         "selfsubjectrulesreviews" => review_rules(resolved, &mut object).await?,
         "selfsubjectreviews" => review_self(resolved.user, &mut object),
-        "tokenreviews" => review_token(&resolved.surface.token_reviewer, &mut object).await?,
+        "tokenreviews" => review_token(resolved, &mut object).await?,
         other => return Err(Status::not_implemented(other)),
     }
     Ok(Response::Plain { code: 201, object, proto: resolved.info.proto })
@@ -50,10 +53,6 @@ pub async fn create(
 
 /// Returns the user that a SubjectAccessReview refers to.
 fn subject(review: &Object) -> User {
-    let list = |value: Option<&Value>| {
-        let items = value.and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-        items.iter().filter_map(Value::as_str).map(str::to_owned).collect::<Vec<_>>()
-    };
     let text = |field| review.text(&["spec", field]).unwrap_or("").to_owned();
     let extra = review.at(&["spec", "extra"]).and_then(Value::as_object);
     User {
@@ -61,11 +60,11 @@ fn subject(review: &Object) -> User {
         uid: text("uid"),
         impersonator: None,
         attested_in: None,
-        groups: list(review.at(&["spec", "groups"])),
+        groups: strings(review.at(&["spec", "groups"])),
         extra: extra
             .into_iter()
             .flatten()
-            .map(|(k, v)| (k.to_ascii_lowercase(), list(Some(v))))
+            .map(|(k, v)| (k.to_ascii_lowercase(), strings(Some(v))))
             .collect(),
     }
 }
@@ -114,6 +113,9 @@ async fn review_access(
     if verdict.decision == Decision::Deny {
         status["denied"] = true.into();
     }
+    if let Some(error) = verdict.error {
+        status["evaluationError"] = error.into();
+    }
     if !verdict.reason.is_empty() {
         status["reason"] = verdict.reason.into();
     }
@@ -160,26 +162,33 @@ async fn review_rules(resolved: ResolvedRequest<'_>, review: &mut Object) -> Res
     Ok(())
 }
 
-async fn review_token(reviewer: &TokenReviewer, review: &mut Object) -> Result<(), Status> {
+async fn review_token(resolved: ResolvedRequest<'_>, review: &mut Object) -> Result<(), Status> {
     let token = review.text(&["spec", "token"]).filter(|token| !token.is_empty());
-    if token.is_none() {
-        return Err(Status::bad_request("token is required for TokenReview in authentication"));
+    let token = token.ok_or_else(|| {
+        Status::bad_request("token is required for TokenReview in authentication")
+    })?;
+    let chain = &resolved.surface.authenticators;
+    let requested = strings(review.at(&["spec", "audiences"]));
+    if requested.len() > REVIEW_AUDIENCES_MAX {
+        let error = FieldError::too_many("spec.audiences", requested.len(), REVIEW_AUDIENCES_MAX);
+        return Err(Status::invalid(&resolved.info.gr.group, &resolved.info.kind, "", &[error]));
     }
-    let audiences = review.at(&["spec", "audiences"]).and_then(Value::as_array);
-    let is_for_server = audiences
-        .is_none_or(|list| list.is_empty() || list.iter().any(|a| *a == reviewer.audience));
-    let status = match reviewer
-        .authenticator
-        .authenticate(&Credentials { token, client_cert: None })
-        .await
-    {
-        Ok(Some(user)) if is_for_server => {
-            json!({ "authenticated": true, "user": user_info(&user), "audiences": [reviewer.audience] })
+    let requested = if requested.is_empty() { chain.audiences() } else { &requested };
+    let status = match chain.authenticate(token, resolved.scope.one(), requested).await {
+        Ok(login) => {
+            let own = chain.audiences_of(&login).iter();
+            let audiences: Vec<_> = own.filter(|audience| requested.contains(audience)).collect();
+            json!({ "authenticated": true, "user": user_info(&login.user), "audiences": audiences })
         }
-        _ => json!({ "user": {}, "error": "invalid bearer token" }),
+        Err(error) => json!({ "user": {}, "error": error.0 }),
     };
     review.insert("status".into(), status);
     Ok(())
+}
+
+fn strings(list: Option<&Value>) -> Vec<String> {
+    let items = list.and_then(Value::as_array).into_iter().flatten();
+    items.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 fn review_self(user: &User, review: &mut Object) {

@@ -18,7 +18,7 @@ use crate::status::no_such_method;
 use crate::write::namespace::is_namespace;
 use crate::write::update::{self, parse_subresource};
 use crate::write::{create, delete, patch};
-use crate::{reviews, scale};
+use crate::{reviews, scale, token_request};
 
 /// Serves a resource request. Warnings are added to the context, even if the request fails.
 pub async fn serve(
@@ -167,7 +167,7 @@ async fn dispatch(
         }
         Subresource::Other("token") => {
             return match verb {
-                Verb::Create => Err(Status::not_implemented("serviceaccounts/token")),
+                Verb::Create => token_request::create(resolved, request, warnings).await,
                 _ => Err(no_such_method(resolved.info, resolved.name)),
             };
         }

@@ -7,6 +7,7 @@ use fp_auth::{Attributes, Verdict};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr};
 use fp_informer::ObjectKey;
 use fp_schema::ResourceInfo;
+use fp_token::service_account::TokenIssuer;
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
@@ -22,7 +23,10 @@ use crate::webhook_client::WebhookClient;
 pub struct Surface {
     pub directory: Arc<dyn Directory>,
     pub resolver: Arc<dyn Resolver>,
-    pub token_reviewer: Arc<TokenReviewer>,
+    /// Evaluates TokenReviews.
+    pub authenticators: Arc<fp_auth::login::Chain>,
+    /// Answers TokenRequests.
+    pub token_issuer: Arc<TokenIssuer>,
     pub authorizer: Arc<dyn fp_auth::Authorizer>,
     /// Authorizes the requests to a virtual workspace. If this is set, `authorizer` only handles
     /// secondary checks, such as impersonation and access reviews.
@@ -46,13 +50,6 @@ impl Surface {
             None => self.authorizer.authorize(attributes).await,
         }
     }
-}
-
-/// Evaluates TokenReviews.
-pub struct TokenReviewer {
-    pub authenticator: Arc<dyn fp_auth::Authenticator>,
-    /// The server's own audience. A token that names no audience is only valid for this one.
-    pub audience: String,
 }
 
 /// Decides whether a request may enter a virtual workspace, and as which user.

@@ -169,6 +169,12 @@ fn is_segment(text: &str) -> bool {
         && is_alphanumeric(bytes[bytes.len() - 1])
 }
 
+/// Returns the path of the top-level workspace that contains `path`, such as `root:acme`. Limits
+/// that apply to a whole tenant are keyed by it.
+pub fn top_level_path(path: &str) -> &str {
+    path.match_indices(':').nth(1).map_or(path, |(end, _)| &path[..end])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -17,7 +17,7 @@ pub mod url;
 pub mod well_known;
 
 pub use ca_files::SYSTEM_CA_FILES;
-pub use cluster::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX};
+pub use cluster::{ClusterName, ClusterPath, ClusterScope, PATH_BYTES_MAX, top_level_path};
 pub use error::error_chain;
 pub use resource::{Gr, Gv, Gvk, Gvr};
 pub use revision::Revision;

@@ -1,4 +1,4 @@
-//! An HTTP client for webhooks whose URLs are chosen by untrusted users.
+//! An HTTP client for URLs that we cannot trust: those of tenants' webhooks and of OIDC issuers.
 //!
 //! Invariants:
 //! - We resolve the host name once per connection and dial exactly the address that we checked.
@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{HeaderValue, Method, Request, Uri};
+use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderMap, HeaderValue, Method, Request, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -40,6 +40,7 @@ const ERROR_URL_CHARS_MAX: usize = 200;
 /// The maximum number of idle connections per host.
 const IDLE_PER_HOST_MAX: usize = 4;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -78,14 +79,16 @@ pub struct PostRequest<'a> {
     pub timeout: Duration,
 }
 
-pub struct PostResponse {
+pub struct Response {
     pub code: u16,
     pub body: Bytes,
+    /// How long the response may be cached, if it says so.
+    pub max_age: Option<Duration>,
 }
 
 type HttpClient = Client<Connector, Full<Bytes>>;
 
-/// A webhook client with connection pooling.
+/// A client with connection pooling.
 pub struct Dialer {
     allowed: Arc<[Network]>,
     /// The cached clients, keyed by CA bundle.
@@ -99,32 +102,51 @@ impl Dialer {
     }
 
     /// Sends a request. Every status code, including a redirect, is returned as `Ok`.
-    pub async fn post(&self, post: PostRequest<'_>) -> Result<PostResponse, Error> {
-        let url = || post.url.chars().take(ERROR_URL_CHARS_MAX).collect::<String>();
-        let uri: Uri = post.url.parse().map_err(|_| Error::Url(url()))?;
+    pub async fn post(&self, post: PostRequest<'_>) -> Result<Response, Error> {
+        let bytes_max = RESPONSE_LIMIT_BYTES_MIN.max(RESPONSE_LIMIT_FACTOR * post.body.len());
+        let mut request = Request::new(Full::new(post.body));
+        *request.method_mut() = Method::POST;
+        request.headers_mut().insert(CONTENT_TYPE, JSON);
+        self.send(request, post.url, post.ca_bundle, bytes_max, post.timeout).await
+    }
+
+    /// Like [`Dialer::post`], for a GET whose response has at most `bytes_max` bytes.
+    pub async fn get(
+        &self,
+        url: &str,
+        ca_bundle: &[u8],
+        bytes_max: usize,
+        timeout: Duration,
+    ) -> Result<Response, Error> {
+        self.send(Request::default(), url, ca_bundle, bytes_max, timeout).await
+    }
+
+    async fn send(
+        &self,
+        mut request: Request<Full<Bytes>>,
+        full_url: &str,
+        ca_bundle: &[u8],
+        response_bytes_max: usize,
+        limit: Duration,
+    ) -> Result<Response, Error> {
+        let url = || full_url.chars().take(ERROR_URL_CHARS_MAX).collect::<String>();
+        let uri: Uri = full_url.parse().map_err(|_| Error::Url(url()))?;
         if uri.scheme_str() != Some("https") || uri.host().is_none() {
             return Err(Error::Url(url()));
         }
-        let client = self.client(post.ca_bundle)?;
-        let response_bytes_max =
-            RESPONSE_LIMIT_BYTES_MIN.max(RESPONSE_LIMIT_FACTOR * post.body.len());
-        let mut request = Request::new(Full::new(post.body));
-        *request.method_mut() = Method::POST;
+        let client = self.client(ca_bundle)?;
         *request.uri_mut() = uri;
-        const JSON: HeaderValue = HeaderValue::from_static("application/json");
-        request.headers_mut().insert(CONTENT_TYPE, JSON);
         request.headers_mut().insert(ACCEPT, JSON);
         let call = async {
             let response = client.request(request).await;
             let response =
                 response.map_err(|e| Error::Call { url: url(), reason: root_cause(&e) })?;
-            let code = response.status().as_u16();
+            let (code, max_age) = (response.status().as_u16(), max_age(response.headers()));
             let body = Limited::new(response.into_body(), response_bytes_max).collect().await;
             let body =
                 body.map_err(|e| Error::ResponseBody { url: url(), reason: e.to_string() })?;
-            Ok(PostResponse { code, body: body.to_bytes() })
+            Ok(Response { code, body: body.to_bytes(), max_age })
         };
-        let limit = post.timeout;
         tokio::time::timeout(limit, call).await.map_err(|_| Error::Timeout { url: url(), limit })?
     }
 
@@ -148,6 +170,12 @@ impl Dialer {
         clients.insert(ca_bundle.into(), client.clone());
         Ok(client)
     }
+}
+
+fn max_age(headers: &HeaderMap) -> Option<Duration> {
+    let mut directives = headers.get(CACHE_CONTROL)?.to_str().ok()?.split(',');
+    let secs = directives.find_map(|directive| directive.trim().strip_prefix("max-age="))?;
+    secs.parse().ok().map(Duration::from_secs)
 }
 
 /// Returns the message of the innermost cause, because hyper's own message is just "client error".

@@ -5,6 +5,8 @@
 //! only proves that the peer holds the private key. The certificate is verified against the client
 //! CA afterwards, so a client with an untrusted certificate can still authenticate with a token.
 
+mod v1;
+
 use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -20,6 +22,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, DistinguishedName, RootCertStore, SignatureScheme};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use self::v1::V1Certificate;
 use crate::Error;
 
 /// A PEM-encoded certificate chain and its private key.
@@ -37,8 +40,11 @@ pub struct TlsOptions {
     /// The certificates from `--tls-sni-cert-key`, each with its server names or `*.` patterns. If
     /// an entry lists no names, the names in the certificate are used.
     pub sni: Vec<(Vec<String>, CertAndKey)>,
-    /// The client CA bundle in PEM format. If `None`, client certificates are not requested.
+    /// The client CA bundle in PEM format. Without this or `proxy_ca`, client certificates are not
+    /// requested.
     pub client_ca: Option<Vec<u8>>,
+    /// The CA bundle for the certificates of authenticating proxies.
+    pub proxy_ca: Option<Vec<u8>>,
     /// `VersionTLS12` (default when empty) or `VersionTLS13`.
     pub min_version: String,
     /// The enabled cipher suites, by their Go names. Empty enables all. As in Go, TLS 1.3 suites
@@ -58,7 +64,13 @@ pub struct Tls {
 
 pub(crate) struct Config {
     pub server: Arc<ServerConfig>,
-    ca_verifier: Option<Arc<dyn ClientCertVerifier>>,
+    /// The client CA and the proxy CA.
+    authorities: [Option<Authority>; 2],
+}
+
+struct Authority {
+    roots: Vec<CertificateDer<'static>>,
+    verifier: Arc<dyn ClientCertVerifier>,
 }
 
 /// The other side of a connection.
@@ -82,28 +94,33 @@ impl Peer {
 #[derive(Debug)]
 pub enum ClientCert {
     None,
-    /// The certificate was issued by the client CA. `not_after_secs` (Unix time) must be checked on
-    /// every request, because a connection can outlive its certificate.
-    Verified {
-        der: CertificateDer<'static>,
-        not_after_secs: i64,
-    },
+    Verified(VerifiedCert),
     /// The certificate is untrusted, expired or not valid for client authentication. Holds the
     /// reason.
     Rejected(String),
 }
 
+/// A certificate that at least one of the two CAs has issued.
+#[derive(Debug)]
+pub struct VerifiedCert {
+    pub der: CertificateDer<'static>,
+    pub by_client_ca: bool,
+    pub by_proxy_ca: bool,
+    /// In Unix time. It is checked on every request, because a connection can outlive it.
+    not_after_secs: i64,
+}
+
 impl ClientCert {
     /// Returns the certificate if it is currently valid, `None` if the client sent none, or the
     /// reason for rejecting it.
-    pub fn trusted(&self) -> Result<Option<&[u8]>, &str> {
+    pub fn trusted(&self) -> Result<Option<&VerifiedCert>, &str> {
         match self {
             Self::None => Ok(None),
             Self::Rejected(reason) => Err(reason),
-            Self::Verified { der, not_after_secs } => {
+            Self::Verified(cert) => {
                 let now_secs = UnixTime::now().as_secs();
-                let valid = u64::try_from(*not_after_secs).is_ok_and(|end| now_secs <= end);
-                if valid { Ok(Some(der)) } else { Err("the certificate has expired") }
+                let valid = u64::try_from(cert.not_after_secs).is_ok_and(|end| now_secs <= end);
+                if valid { Ok(Some(cert)) } else { Err("the certificate has expired") }
             }
         }
     }
@@ -134,16 +151,15 @@ impl Config {
             other => return Err(Error::Version(other.to_owned())),
         };
         let resolver = SniResolver::build(options, &provider)?;
-        let (handshake_verifier, ca_verifier) = match &options.client_ca {
-            None => (None, None),
-            Some(bundle) => {
-                let chain = client_verifier(bundle, &provider)?;
-                let hints = chain.root_hint_subjects().to_vec();
-                let algorithms = provider.signature_verification_algorithms;
-                let handshake_verifier = Arc::new(KeyPossessionVerifier { hints, algorithms });
-                (Some(handshake_verifier as Arc<dyn ClientCertVerifier>), Some(chain))
-            }
+        let authority = |bundle: &Option<Vec<u8>>| {
+            bundle.as_ref().map(|bundle| Authority::parse(bundle, &provider)).transpose()
         };
+        let authorities = [authority(&options.client_ca)?, authority(&options.proxy_ca)?];
+        let hints = authorities.iter().flatten().flat_map(|ca| ca.verifier.root_hint_subjects());
+        let hints: Vec<_> = hints.cloned().collect();
+        let algorithms = provider.signature_verification_algorithms;
+        let handshake_verifier =
+            (!hints.is_empty()).then(|| Arc::new(KeyPossessionVerifier { hints, algorithms }));
         let builder = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .map_err(|e| Error::Certificate(e.to_string()))?;
@@ -156,24 +172,27 @@ impl Config {
             server.alpn_protocols.push(b"h2".to_vec());
         }
         server.alpn_protocols.push(b"http/1.1".to_vec());
-        Ok(Self { server: Arc::new(server), ca_verifier })
+        Ok(Self { server: Arc::new(server), authorities })
     }
 
     /// Checks the chain that a peer presented.
     pub fn verify_client(&self, presented: Option<&[CertificateDer<'static>]>) -> ClientCert {
-        let (Some(verifier), Some([leaf, intermediates @ ..])) = (&self.ca_verifier, presented)
-        else {
-            return ClientCert::None;
-        };
-        if let Err(reason) = verifier.verify_client_cert(leaf, intermediates, UnixTime::now()) {
-            return ClientCert::Rejected(reason.to_string());
+        let Some([leaf, intermediates @ ..]) = presented else { return ClientCert::None };
+        let results =
+            self.authorities.each_ref().map(|ca| Some(ca.as_ref()?.verify(leaf, intermediates)));
+        let [by_client_ca, by_proxy_ca] = results.each_ref().map(|r| matches!(r, Some(Ok(_))));
+        if !by_client_ca && !by_proxy_ca {
+            let reason = results.into_iter().flatten().find_map(Result::err);
+            return reason.map_or(ClientCert::None, ClientCert::Rejected);
         }
         match X509Certificate::from_der(leaf) {
             Err(reason) => ClientCert::Rejected(reason.to_string()),
-            Ok((_, parsed)) => ClientCert::Verified {
+            Ok((_, parsed)) => ClientCert::Verified(VerifiedCert {
                 der: leaf.clone(),
+                by_client_ca,
+                by_proxy_ca,
                 not_after_secs: parsed.validity().not_after.timestamp(),
-            },
+            }),
         }
     }
 }
@@ -213,17 +232,30 @@ fn same_suite(supported: &str, requested: &str) -> bool {
             && supported.strip_suffix("_SHA256") == Some(requested))
 }
 
-fn client_verifier(
-    bundle: &[u8],
-    provider: &Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, Error> {
-    let mut roots = RootCertStore::empty();
-    for cert in parse_certificates("client CA bundle", bundle)? {
-        roots.add(cert).map_err(|e| Error::Certificate(format!("client CA: {e}")))?;
+impl Authority {
+    fn parse(bundle: &[u8], provider: &Arc<CryptoProvider>) -> Result<Self, Error> {
+        let roots = parse_certificates("client CA bundle", bundle)?;
+        let mut store = RootCertStore::empty();
+        for root in &roots {
+            store.add(root.clone()).map_err(|e| Error::Certificate(format!("client CA: {e}")))?;
+        }
+        let verifier = WebPkiClientVerifier::builder_with_provider(store.into(), provider.clone())
+            .build()
+            .map_err(|e| Error::Certificate(format!("client CA: {e}")))?;
+        Ok(Self { roots, verifier })
     }
-    WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone())
-        .build()
-        .map_err(|e| Error::Certificate(format!("client CA: {e}")))
+
+    fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Result<(), String> {
+        if let Some(leaf) = V1Certificate::parse(leaf) {
+            return leaf.verify_issuer(&self.roots);
+        }
+        let verified = self.verifier.verify_client_cert(leaf, intermediates, UnixTime::now());
+        verified.map(drop).map_err(|error| error.to_string())
+    }
 }
 
 fn parse_certificates(
@@ -272,7 +304,10 @@ impl ClientCertVerifier for KeyPossessionVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls12_signature(message, cert, signed, &self.algorithms)
+        match V1Certificate::parse(cert) {
+            Some(cert) => cert.verify_handshake(message, signed, &self.algorithms),
+            None => rustls::crypto::verify_tls12_signature(message, cert, signed, &self.algorithms),
+        }
     }
 
     fn verify_tls13_signature(
@@ -281,7 +316,10 @@ impl ClientCertVerifier for KeyPossessionVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        rustls::crypto::verify_tls13_signature(message, cert, signed, &self.algorithms)
+        match V1Certificate::parse(cert) {
+            Some(cert) => cert.verify_handshake(message, signed, &self.algorithms),
+            None => rustls::crypto::verify_tls13_signature(message, cert, signed, &self.algorithms),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -333,8 +371,11 @@ fn load_certified_key(
     provider: &Arc<CryptoProvider>,
 ) -> Result<CertifiedKey, Error> {
     let chain = parse_certificates("TLS certificate", &cert_and_key.chain)?;
-    let key = PrivateKeyDer::from_pem_slice(&cert_and_key.key)
-        .map_err(|e| Error::Pem { what: "TLS private key", reason: e.to_string() })?;
+    // The parser's message can quote the key.
+    let key = PrivateKeyDer::from_pem_slice(&cert_and_key.key).map_err(|_| Error::Pem {
+        what: "TLS private key",
+        reason: "no valid private key found".into(),
+    })?;
     CertifiedKey::from_der(chain, key, provider).map_err(|e| Error::Certificate(e.to_string()))
 }
 

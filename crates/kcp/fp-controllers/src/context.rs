@@ -17,6 +17,7 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::status::Status;
 use fp_schema::{ResourceInfo, Subresource};
+use fp_token::service_account::TokenIssuer;
 use fp_verbs::local::{ObjectRef, Preconditions};
 use fp_verbs::request::options::Propagation;
 use fp_verbs::write::delete::DeleteOutcome;
@@ -36,6 +37,8 @@ pub struct Config {
     pub virtual_workspace_url: String,
     /// The CA bundle that is published in every namespace.
     pub root_ca_pem: String,
+    /// Signs the tokens in Secrets.
+    pub token_issuer: Arc<TokenIssuer>,
 }
 
 /// The state shared by all controllers.

@@ -30,5 +30,6 @@ mod partition_set;
 mod replicate;
 pub mod routes;
 pub mod table;
+mod token_secret;
 mod workspace;
 mod workspace_type;

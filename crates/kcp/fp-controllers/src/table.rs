@@ -4,7 +4,7 @@ use crate::routes::Controller;
 use crate::{
     api_binding, api_binding_deletion, api_export, claim_labels, cluster_roles, crd, crd_cleanup,
     endpoint_slice, garbage, logical_cluster, logical_cluster_deletion, namespace,
-    namespace_defaults, partition_set, replicate, workspace, workspace_type,
+    namespace_defaults, partition_set, replicate, token_secret, workspace, workspace_type,
 };
 
 pub const CONTROLLERS: &[Controller] = &[
@@ -22,6 +22,8 @@ pub const CONTROLLERS: &[Controller] = &[
     crd_cleanup::CONTROLLER,
     namespace::CONTROLLER,
     namespace_defaults::CONTROLLER,
+    token_secret::CONTROLLER,
+    token_secret::REFERENCES,
     cluster_roles::CONTROLLER,
     replicate::ROLES,
     replicate::BINDINGS,

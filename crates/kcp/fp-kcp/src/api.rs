@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use fp_auth::effective;
 use fp_base::{ClusterName, Identity};
 use fp_object::meta::Meta;
 use fp_object::{Object, Value};
@@ -123,6 +124,20 @@ pub struct UserInfo {
     pub extra: BTreeMap<String, Vec<String>>,
 }
 
+/// Returns the user who created a LogicalCluster. A service account gets its global name, because
+/// its plain name would refer to a namesake in the new cluster.
+pub fn creator(logical_cluster: &Object) -> Option<UserInfo> {
+    let mut user = parse_field::<LogicalClusterSpec>(logical_cluster, "spec").created_by?;
+    let recorded = user.extra.get(effective::CLUSTER_NAME).and_then(|values| values.first());
+    let parent = logical_cluster.text(&["spec", "owner", "cluster"]);
+    let home = recorded.map(String::as_str).or(parent);
+    if let Some(name) = home.and_then(|home| effective::global_name(&user.username, home)) {
+        user.username = name;
+        user.extra.remove(effective::CLUSTER_NAME);
+    }
+    Some(user)
+}
+
 impl UserInfo {
     pub fn of(user: &fp_auth::User) -> Self {
         Self {
@@ -216,6 +231,7 @@ pub struct WorkspaceTypeSpec {
     pub default_api_bindings: Vec<ExportRef>,
     #[serde(rename = "defaultAPIBindingLifecycle")]
     pub default_api_binding_lifecycle: Option<String>,
+    pub authentication_configurations: Vec<NameRef>,
     /// Read from the annotation [`names::REFERENCES`], not from the spec.
     #[serde(skip)]
     pub recorded: RecordedReferences,
@@ -226,6 +242,13 @@ impl WorkspaceTypeSpec {
         let recorded = RecordedReferences::read(workspace_type);
         Self { recorded, ..parse_field(workspace_type, "spec") }
     }
+}
+
+/// A reference to an object in the same cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct NameRef {
+    pub name: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]

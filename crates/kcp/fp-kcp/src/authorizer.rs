@@ -6,6 +6,7 @@
 //!
 //! Invariant: a user without access to a workspace gets the same response whether or not it exists.
 
+use std::borrow::Cow;
 use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
@@ -14,7 +15,7 @@ use fp_auth::{Attributes, Authorizer, Check, Decision, Rules, User, Verdict, eff
 use fp_base::{ClusterName, ClusterScope};
 
 use crate::api::Phase;
-use crate::clusters::Clusters;
+use crate::directory::Paths;
 use crate::exports::Exports;
 use crate::names::{self, group, groups};
 use crate::resolver::ShardResolver;
@@ -33,11 +34,14 @@ static ADMIN: LazyLock<ClusterName> = LazyLock::new(|| ClusterName::system(names
 
 /// The authorizer for all users except `system:masters`.
 pub struct WorkspaceAuthorizer {
-    pub clusters: Arc<Clusters>,
+    pub paths: Arc<Paths>,
     pub rbac: Arc<Rbac>,
     pub resolver: Arc<ShardResolver>,
     pub exports: Arc<Exports>,
 }
+
+/// A caller's effective identities in the cluster of the request.
+type Identities<'a> = [Cow<'a, User>];
 
 /// The result of a single check.
 type CheckResult = Result<(), Denial>;
@@ -86,10 +90,11 @@ impl Authorizer for WorkspaceAuthorizer {
     async fn rules(&self, user: &User, cluster: &ClusterScope, namespace: &str) -> Rules {
         let Some(cluster) = cluster.one() else { return Rules::default() };
         let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
-        let (mut rules, mut is_complete) = self.rbac.rules(bootstrap, user, cluster, namespace);
+        let users = effective::users(user, Some(cluster));
+        let (mut rules, mut is_complete) = self.rbac.rules(bootstrap, &users, namespace);
         if *cluster != *ADMIN {
             let local = RuleSources { bindings: cluster, roles: &[cluster, &ADMIN] };
-            let (local_rules, is_local_complete) = self.rbac.rules(local, user, cluster, namespace);
+            let (local_rules, is_local_complete) = self.rbac.rules(local, &users, namespace);
             rules.extend(local_rules);
             is_complete &= is_local_complete;
         }
@@ -110,29 +115,36 @@ impl WorkspaceAuthorizer {
             checks.push(Check::new(name, "passed"));
             result
         };
+        let users = &effective::users(request.user, Some(cluster));
         if request.deep && !cluster.is_system() {
             // A deep review checks a permission in this cluster without requiring access to the
             // workspace.
             check("03-systemcrd", system_crd_status(request))?;
-            return self.rbac(cluster, request, checks);
+            return self.rbac(cluster, users, request, checks);
         }
-        check("01-requiredgroups", self.required_groups(cluster, request.user))?;
-        check("02-content", self.workspace_content(cluster, request))?;
+        check("01-requiredgroups", self.required_groups(cluster, users, request.user))?;
+        check("02-content", self.workspace_content(cluster, users, request))?;
         check("03-systemcrd", system_crd_status(request))?;
         check("04-maxpermissionpolicy", self.maximal_permission_policy(cluster, request))?;
         if is_attested(request.user, cluster) {
             return Ok(());
         }
-        self.rbac(cluster, request, checks)
+        self.rbac(cluster, users, request, checks)
     }
 
-    fn required_groups(&self, cluster: &ClusterName, user: &User) -> CheckResult {
-        let member = |group: &str| effective::in_group(user, cluster, group);
-        if member(groups::LOGICAL_CLUSTER_ADMIN) || effective::is_service_account(user) {
+    fn required_groups(
+        &self,
+        cluster: &ClusterName,
+        users: &Identities<'_>,
+        user: &User,
+    ) -> CheckResult {
+        let member = |group: &str| users.iter().any(|user| user.in_group(group));
+        if member(groups::LOGICAL_CLUSTER_ADMIN) || is_local_service_account(user, cluster) {
             return Ok(());
         }
         let info = self
-            .clusters
+            .paths
+            .clusters()
             .get(cluster)
             .ok_or_else(|| Denial::no_access("logical cluster not found"))?;
         let Some(required) = &info.required_groups else { return Ok(()) };
@@ -141,14 +153,35 @@ impl WorkspaceAuthorizer {
             groups::BOOTSTRAPPER,
             groups::EXTERNAL_LOGICAL_CLUSTER_ADMIN,
         ]);
-        if clauses.into_iter().any(|clause| clause.split(',').all(member)) {
+        if clauses.into_iter().any(|clause| clause.split(',').all(member))
+            || self.is_invited_service_account(cluster, user)
+        {
             return Ok(());
         }
         Err(Denial::no_access(format!("user is not a member of required groups: {required}"))
             .deny())
     }
 
-    fn workspace_content(&self, cluster: &ClusterName, request: &Attributes<'_>) -> CheckResult {
+    /// Returns whether the user is a service account of another cluster that has been granted access
+    /// by name or by its cluster. kcp exempts all service accounts from the required groups, but any
+    /// tenant can create one.
+    fn is_invited_service_account(&self, cluster: &ClusterName, user: &User) -> bool {
+        effective::global_service_account(user).is_some_and(|mut global| {
+            global.groups.retain(|group| group != fp_auth::AUTHENTICATED);
+            self.allowed(
+                cluster,
+                &[Cow::Owned(global)],
+                &Attributes::for_path(user, None, "access", "/"),
+            )
+        })
+    }
+
+    fn workspace_content(
+        &self,
+        cluster: &ClusterName,
+        users: &Identities<'_>,
+        request: &Attributes<'_>,
+    ) -> CheckResult {
         if request.path.is_some_and(fp_base::url::is_shard_path) {
             return Ok(());
         }
@@ -156,28 +189,22 @@ impl WorkspaceAuthorizer {
             return Err(Denial::no_access("system clusters are for system:masters"));
         }
         let user = request.user;
-        if effective::in_group(user, cluster, groups::LOGICAL_CLUSTER_ADMIN) {
+        if users.iter().any(|user| user.in_group(groups::LOGICAL_CLUSTER_ADMIN)) {
             return Ok(());
         }
         let info = self
-            .clusters
+            .paths
+            .clusters()
             .get(cluster)
             .ok_or_else(|| Denial::no_access("LogicalCluster not found").deny())?;
         if matches!(info.phase, Phase::Scheduling | Phase::Unavailable) {
             let phase = info.phase.as_str();
             return Err(Denial::no_access(format!("not permitted due to phase {phase:?}")));
         }
-        if is_attested(user, cluster) {
-            return Ok(());
-        }
-        if effective::is_service_account(user) && effective::in_scope(user, cluster.as_str()) {
-            return Ok(());
-        }
-        let access = Attributes {
-            deep: request.deep,
-            ..Attributes::for_path(request.user, request.cluster, "access", "/")
-        };
-        if self.allowed(cluster, cluster, &access) {
+        if is_attested(user, cluster)
+            || is_local_service_account(user, cluster)
+            || self.allowed(cluster, users, &Attributes::for_path(user, None, "access", "/"))
+        {
             return Ok(());
         }
         Err(Denial::no_access("no verb=access permission on /"))
@@ -219,8 +246,11 @@ impl WorkspaceAuthorizer {
             return Ok(());
         }
         let allows = |user: &User| {
-            let user = effective::prefixed(user, groups::BINDING_PREFIX);
-            self.allowed(&export.cluster, cluster, &Attributes { user: &user, ..request.clone() })
+            let user = effective::prefixed(
+                &self.as_known_to(&export.cluster, user),
+                groups::BINDING_PREFIX,
+            );
+            self.allowed(&export.cluster, &effective::users(&user, Some(cluster)), request)
         };
         // Tenants may impersonate anyone in their own workspace, which must not bypass the policy.
         let callers = std::iter::successors(request.user.impersonator.as_deref(), |by| {
@@ -232,18 +262,33 @@ impl WorkspaceAuthorizer {
         Err(Denial::denied(format!("maximal permission policy of export {export_cluster}:{name}")))
     }
 
+    /// Returns the user as a provider's policy may rely on it. A consumer with its own issuer can
+    /// choose any name and groups, so those only count if the issuer is configured in the provider's
+    /// workspace or above it.
+    fn as_known_to<'u>(&self, provider: &ClusterName, user: &'u User) -> Cow<'u, User> {
+        let home = effective::home(user).filter(|_| !effective::is_service_account(user));
+        let is_trusted = |home| {
+            let issuer =
+                ClusterName::parse(home).ok().and_then(|home| self.paths.type_cluster(&home));
+            issuer.is_some_and(|issuer| self.paths.is_within(provider, &issuer))
+        };
+        if home.is_none_or(is_trusted) {
+            return Cow::Borrowed(user);
+        }
+        Cow::Owned(User::new(fp_auth::ANONYMOUS, &[fp_auth::AUTHENTICATED]))
+    }
+
     /// Evaluates RBAC using the bindings in `rules_cluster` and in `system:admin`. Bindings in
-    /// `system:admin` always refer to the roles there, never to a workspace's roles. The user's
-    /// scopes are checked against `request_cluster`.
+    /// `system:admin` always refer to the roles there, never to a workspace's roles.
     fn allowed(
         &self,
         rules_cluster: &ClusterName,
-        request_cluster: &ClusterName,
+        users: &Identities<'_>,
         request: &Attributes<'_>,
     ) -> bool {
         let local = RuleSources { bindings: rules_cluster, roles: &[rules_cluster, &ADMIN] };
         let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
-        let allows = |sources| self.rbac.allows(sources, request_cluster, request);
+        let allows = |sources| self.rbac.allows(sources, users, request);
         allows(bootstrap) || allows(local)
     }
 
@@ -251,13 +296,14 @@ impl WorkspaceAuthorizer {
     fn rbac(
         &self,
         cluster: &ClusterName,
+        users: &Identities<'_>,
         request: &Attributes<'_>,
         checks: &mut Vec<Check>,
     ) -> CheckResult {
         let bootstrap = RuleSources { bindings: &ADMIN, roles: &[&ADMIN] };
         let local = RuleSources { bindings: cluster, roles: &[cluster, &ADMIN] };
         for (name, sources) in [("05-bootstrap", bootstrap), ("05-local", local)] {
-            if let Some(binding) = self.rbac.allowed_by(sources, cluster, request) {
+            if let Some(binding) = self.rbac.allowed_by(sources, users, request) {
                 checks.push(Check::new(name, binding));
                 return Ok(());
             }
@@ -280,6 +326,10 @@ fn system_crd_status(request: &Attributes<'_>) -> CheckResult {
     Ok(())
 }
 
+fn is_local_service_account(user: &User, cluster: &ClusterName) -> bool {
+    effective::is_service_account(user) && effective::in_scope(user, cluster.as_str())
+}
+
 /// Returns whether a virtual workspace has already checked the request against a WorkspaceType's
 /// permissions. kcp uses a group for this, which any identity provider could issue.
 fn is_attested(user: &User, cluster: &ClusterName) -> bool {
@@ -287,235 +337,4 @@ fn is_attested(user: &User, cluster: &ClusterName) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::{entry, key};
-    use fp_auth::AUTHENTICATED;
-    use fp_auth::rbac::RbacKind;
-    use serde_json::{Value, json};
-
-    struct Fixture(WorkspaceAuthorizer);
-
-    impl Fixture {
-        fn new() -> Self {
-            let fixture = Self(WorkspaceAuthorizer {
-                clusters: Arc::default(),
-                rbac: Arc::default(),
-                resolver: Arc::new(ShardResolver::new(Vec::new())),
-                exports: Arc::default(),
-            });
-            for object in crate::assets::parse_list(crate::assets::ADMIN_KUBE_RBAC)
-                .into_iter()
-                .chain(crate::assets::parse_list(crate::assets::ADMIN_KCP_RBAC))
-            {
-                let kind = object["kind"].as_str().unwrap().to_lowercase() + "s";
-                fixture.rbac("system:admin", &kind, Value::Object(object));
-            }
-            for object in crate::assets::parse_list(crate::assets::ROOT_RBAC) {
-                let kind = object["kind"].as_str().unwrap().to_lowercase() + "s";
-                fixture.rbac("root", &kind, Value::Object(object));
-            }
-            for (name, phase, annotations) in [
-                ("root", "Ready", json!({})),
-                ("team", "Ready", json!({})),
-                ("early", "Scheduling", json!({})),
-                ("dying", "Terminating", json!({})),
-                ("closed", "Ready", json!({names::REQUIRED_GROUPS: "devs,leads;ops"})),
-            ] {
-                let object = json!({"metadata": {"name": "cluster", "annotations": annotations}, "status": {"phase": phase}});
-                let key = key(name, "", "cluster");
-                fixture.0.clusters.apply(&key, Some(&entry(&key, object)));
-                fixture.rbac(name, "clusterrolebindings", admin_binding("alice"));
-            }
-            fixture
-        }
-
-        fn rbac(&self, cluster: &str, resource: &str, object: Value) {
-            let text = |path: &str| object["metadata"][path].as_str().unwrap_or("").to_owned();
-            let key = key(cluster, &text("namespace"), &text("name"));
-            self.0.rbac.apply(
-                RbacKind::from_resource(resource).unwrap(),
-                &key,
-                Some(&entry(&key, object)),
-            );
-        }
-
-        /// `request` has the form `verb resource.group[/subresource]` or `verb /path`.
-        fn check(&self, user: &User, cluster: &str, request: &str, want: &str) {
-            self.check_deep(user, cluster, request, want, false);
-        }
-
-        fn check_deep(&self, user: &User, cluster: &str, request: &str, want: &str, deep: bool) {
-            let (verb, target) = request.split_once(' ').unwrap();
-            let path = target.starts_with('/').then_some(target);
-            let (target, subresource) =
-                target.split_once('/').filter(|_| path.is_none()).unwrap_or((target, ""));
-            let (resource, group) = target.split_once('.').unwrap_or((target, ""));
-            let scope = ClusterScope::One(crate::testing::cluster(cluster));
-            let attributes = Attributes {
-                user,
-                cluster: Some(&scope),
-                verb,
-                group: if path.is_some() { "" } else { group },
-                version: "v1",
-                resource: if path.is_some() { "" } else { resource },
-                subresource,
-                namespace: "",
-                name: "",
-                path,
-                deep,
-            };
-            let result = self.0.decide(scope.one().unwrap(), &attributes, &mut Vec::new());
-            let got = match result {
-                Ok(()) => "allowed".to_owned(),
-                Err(r) => format!("{}{}", r.log_reason, if r.is_final { "!" } else { "" }),
-            };
-            assert_eq!(got, want, "{} {cluster} {request}", user.name);
-        }
-    }
-
-    fn admin_binding(user: &str) -> Value {
-        json!({
-            "metadata": {"name": "workspace-admin"}, "roleRef": {"kind": "ClusterRole", "name": "cluster-admin"},
-            "subjects": [{"kind": "User", "name": user}],
-        })
-    }
-
-    #[test]
-    fn requires_workspace_access() {
-        let fixture = Fixture::new();
-        let alice = User::new("alice", &[AUTHENTICATED]);
-        let bob = User::new("bob", &[AUTHENTICATED]);
-        fixture.check(&alice, "team", "delete configmaps", "allowed");
-        fixture.check(&bob, "team", "get configmaps", "no verb=access permission on /");
-        fixture.check(&bob, "nowhere", "get configmaps", "logical cluster not found");
-        fixture.check(
-            &alice,
-            "early",
-            "get configmaps",
-            "not permitted due to phase \"Scheduling\"",
-        );
-        fixture.check(&alice, "dying", "get configmaps", "allowed");
-        fixture.check(&bob, "root", "get /api", "allowed");
-        fixture.check(&bob, "root", "list configmaps", "no role allows it");
-        fixture.check(&bob, "root", "use workspacetypes.tenancy.kcp.io", "no role allows it");
-        fixture.check(&alice, "system:admin", "get configmaps", "logical cluster not found");
-        fixture.check(
-            &User::new("kcp-admin", &["system:kcp:admin", AUTHENTICATED]),
-            "team",
-            "get secrets",
-            "allowed",
-        );
-        let initializer = User::new("vw", &["system:kcp:initializer:root:x"]);
-        fixture.check(&initializer, "dying", "delete secrets", "no verb=access permission on /");
-        let initializer =
-            User { attested_in: Some(crate::testing::cluster("dying")), ..initializer };
-        fixture.check(&initializer, "dying", "delete secrets", "allowed");
-        fixture.check(&initializer, "team", "delete secrets", "no verb=access permission on /");
-        fixture.check(&bob, "root", "get /metrics", "no role allows it");
-    }
-
-    #[test]
-    fn changes_in_system_admin_apply_immediately() {
-        let (fixture, zoe) = (Fixture::new(), User::new("zoe", &[AUTHENTICATED]));
-        let denied = "no verb=access permission on /";
-        for (bound, want) in [("max", denied), ("zoe", "allowed"), ("max", denied)] {
-            fixture.rbac("system:admin", "clusterrolebindings", admin_binding(bound));
-            fixture.check(&zoe, "team", "get secrets", want);
-        }
-    }
-
-    #[test]
-    fn required_groups() {
-        let fixture = Fixture::new();
-        let denied = "user is not a member of required groups: devs,leads;ops!";
-        fixture.check(
-            &User::new("alice", &[AUTHENTICATED, "devs"]),
-            "closed",
-            "get secrets",
-            denied,
-        );
-        fixture.check(
-            &User::new("alice", &[AUTHENTICATED, "devs", "leads"]),
-            "closed",
-            "get secrets",
-            "allowed",
-        );
-        fixture.check(
-            &User::new("alice", &[AUTHENTICATED, "ops"]),
-            "closed",
-            "get secrets",
-            "allowed",
-        );
-        fixture.check(&User::new("x", &[groups::ADMIN]), "closed", "get secrets", "allowed");
-        fixture.check_deep(&User::new("alice", &[]), "closed", "get secrets", "allowed", true);
-    }
-
-    #[test]
-    fn status_of_system_crds() {
-        let fixture = Fixture::new();
-        let alice = User::new("alice", &[AUTHENTICATED]);
-        let denied = "apibindings status updates not permitted!";
-        fixture.check(&alice, "team", "update apibindings.apis.kcp.io/status", denied);
-        fixture.check_deep(&alice, "team", "update apibindings.apis.kcp.io/status", denied, true);
-        fixture.check(&alice, "team", "update apibindings.apis.kcp.io", "allowed");
-    }
-
-    #[test]
-    fn maximal_permission_policy() {
-        let fixture = Fixture::new();
-        let export = key("root", "", "tenancy.kcp.io");
-        let object = json!({
-            "metadata": {"name": "tenancy.kcp.io", "annotations": {names::PATH: "root"}},
-            "spec": {"maximalPermissionPolicy": {"local": {}}},
-        });
-        fixture.0.exports.apply(&export, Some(&entry(&export, object)));
-        let binding = key("team", "", "b");
-        let identity = "8b12fa27a3c48b89e06f37d21638ebe26171f1f0ec18dbdc04f4dbeac38c0322";
-        let object = json!({
-            "spec": {"reference": {"export": {"path": "root", "name": "tenancy.kcp.io"}}},
-            "status": {"apiExportClusterName": "root", "boundResources": [{
-                "group": "tenancy.kcp.io", "resource": "workspaces", "storageVersions": ["v1alpha1"],
-                "schema": {"name": "s", "UID": "u", "identityHash": identity},
-            }]},
-        });
-        fixture.0.resolver.apply_binding(&binding, Some(&entry(&binding, object)));
-        let alice = User::new("alice", &[AUTHENTICATED]);
-        let denied = "maximal permission policy of export root:tenancy.kcp.io";
-        fixture.check(&alice, "team", "create workspaces.tenancy.kcp.io", "allowed");
-        fixture.check(&alice, "team", "list workspaces.tenancy.kcp.io/status", "allowed");
-        fixture.check(&alice, "team", "update workspaces.tenancy.kcp.io/status", denied);
-        fixture.check(&User::new("alice", &[]), "team", "create workspaces.tenancy.kcp.io", denied);
-        // Impersonated users may only act in the requested cluster, which is not the export's.
-        let mut scoped = alice.clone();
-        scoped.extra.insert(effective::SCOPES.into(), vec!["cluster:team".into()]);
-        fixture.check(&scoped, "team", "create workspaces.tenancy.kcp.io", "allowed");
-        fixture.check(&scoped, "team", "update workspaces.tenancy.kcp.io/status", denied);
-        fixture.check_deep(
-            &User::new("alice", &[]),
-            "team",
-            "create workspaces.tenancy.kcp.io",
-            "allowed",
-            true,
-        );
-    }
-
-    /// The response is identical whether or not the workspace exists.
-    #[tokio::test]
-    async fn denial_does_not_reveal_workspace_existence() {
-        let fixture = Fixture::new();
-        let bob = User::new("bob", &[AUTHENTICATED]);
-        for cluster in ["team", "early", "closed", "nowhere", "system:admin"] {
-            let scope = ClusterScope::One(crate::testing::cluster(cluster));
-            let attributes =
-                Attributes::for_resource(&bob, Some(&scope), "get", ["", "v1", "configmaps"]);
-            let verdict = fixture.0.authorize(&attributes).await;
-            assert_ne!(verdict.decision, Decision::Allow);
-            assert_eq!(
-                (verdict.reason.as_str(), verdict.hint),
-                (DENIED, NO_ACCESS_HINT),
-                "{cluster}"
-            );
-        }
-    }
-}
+mod tests;

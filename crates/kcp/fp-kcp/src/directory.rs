@@ -135,6 +135,23 @@ impl Paths {
         Some(path)
     }
 
+    /// Returns the cluster that contains a cluster's WorkspaceType.
+    pub fn type_cluster(&self, cluster: &ClusterName) -> Option<ClusterName> {
+        let info = self.clusters.get(cluster)?;
+        match &info.type_cluster {
+            Some(recorded) => ClusterName::parse(recorded).ok(),
+            None => self.find(&info.workspace_type.as_ref()?.path),
+        }
+    }
+
+    /// Returns whether `cluster` is `ancestor` or one of the workspaces below it.
+    pub fn is_within(&self, cluster: &ClusterName, ancestor: &ClusterName) -> bool {
+        let parent =
+            |child: &ClusterName| Some(self.owner(child, &*self.clusters.get(child)?)?.cluster);
+        let lineage = std::iter::successors(Some(cluster.clone()), parent);
+        lineage.take(PATH_SEGMENTS_MAX).any(|cluster| cluster == *ancestor)
+    }
+
     /// Returns a cluster's owner, provided that the Workspace also refers back to the cluster.
     fn owner(&self, cluster: &ClusterName, info: &ClusterInfo) -> Option<OwningWorkspace> {
         let owner = info.owner.as_ref()?;

@@ -15,6 +15,7 @@ use crate::clusters::Clusters;
 use crate::consumers::Consumers;
 use crate::directory::Paths;
 use crate::exports::Exports;
+use crate::issuers::{AuthenticationSpec, IssuerLookup};
 use crate::named::{NamedIndex, NamedObject};
 use crate::names::group;
 use crate::resolver::ShardResolver;
@@ -34,6 +35,7 @@ pub struct Indexes {
     /// The `Resolver`.
     pub resolver: Arc<ShardResolver>,
     pub types: Arc<NamedIndex<WorkspaceTypeSpec>>,
+    pub authentication: Arc<NamedIndex<AuthenticationSpec>>,
     pub exports: Arc<Exports>,
     pub consumers: Arc<Consumers>,
     pub rbac: Arc<Rbac>,
@@ -49,6 +51,7 @@ impl Indexes {
             objects: Arc::new(ObjectCounts::new(sizes)),
             resolver: Arc::new(ShardResolver::new(builtins)),
             types: Arc::new(NamedIndex::new(WorkspaceTypeSpec::read)),
+            authentication: Arc::new(NamedIndex::new(AuthenticationSpec::read)),
             exports: Arc::default(),
             consumers: Arc::default(),
             rbac: Arc::default(),
@@ -95,6 +98,9 @@ impl Indexes {
                 self.paths.apply_workspace(&table.segment, key, entry)
             }
             (group::TENANCY, "workspacetypes") => self.types.apply(&table.segment, key, entry),
+            (group::TENANCY, "workspaceauthenticationconfigurations") => {
+                self.authentication.apply(&table.segment, key, entry)
+            }
             (group::RBAC, resource) if table.segment == Segment::Builtin => {
                 if let Some(kind) = rbac::RbacKind::from_resource(resource) {
                     self.rbac.apply(kind, key, entry);
@@ -119,10 +125,15 @@ impl Indexes {
         })
     }
 
+    pub fn issuer_lookup(&self) -> IssuerLookup {
+        let (paths, types) = (self.paths.clone(), self.types.clone());
+        IssuerLookup { paths, types, configurations: self.authentication.clone() }
+    }
+
     /// Returns the authorizer for all users except `system:masters`.
     pub fn authorizer(&self) -> WorkspaceAuthorizer {
         WorkspaceAuthorizer {
-            clusters: self.clusters.clone(),
+            paths: self.paths.clone(),
             rbac: self.rbac.clone(),
             resolver: self.resolver.clone(),
             exports: self.exports.clone(),

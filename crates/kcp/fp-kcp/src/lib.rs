@@ -21,6 +21,7 @@ pub mod export_watches;
 pub mod exports;
 pub mod hash;
 pub mod indexes;
+pub mod issuers;
 pub mod named;
 pub mod names;
 pub mod references;

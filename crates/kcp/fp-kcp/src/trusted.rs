@@ -86,6 +86,7 @@ const ALL_RESOURCES: (&str, &str) = ("*", "*");
 const LOGICAL_CLUSTERS: (&str, &str) = (group::CORE, "logicalclusters");
 const WORKSPACES: (&str, &str) = (group::TENANCY, "workspaces");
 const WORKSPACE_TYPES: (&str, &str) = (group::TENANCY, "workspacetypes");
+const AUTHENTICATION: (&str, &str) = (group::TENANCY, "workspaceauthenticationconfigurations");
 const SHARDS: (&str, &str) = (group::CORE, "shards");
 const EXPORTS: (&str, &str) = (group::APIS, "apiexports");
 const BINDINGS: (&str, &str) = (group::APIS, "apibindings");
@@ -157,6 +158,8 @@ pub const RULES: &[Rule] = &[
     rule(WORKSPACE_TYPES, TrustedKey::Annotation(names::REFERENCES), ValueSource::Admission),
     rule(WORKSPACE_TYPES, TrustedKey::Field(&["spec"]), ANYONE),
     rule(WORKSPACE_TYPES, TrustedKey::Field(&["status"]), ADMINISTRATORS),
+    // Its users are confined to the workspaces whose type names it.
+    rule(AUTHENTICATION, TrustedKey::Field(&["spec"]), ANYONE),
     // Only the Shards in `root` are used.
     rule(SHARDS, TrustedKey::Annotation(names::UNSCHEDULABLE), ANYONE),
     rule(SHARDS, TrustedKey::Label(names::SHARD_NAME_LABEL), ANYONE),

@@ -18,7 +18,8 @@ mod resolver;
 use std::sync::Arc;
 
 use fp_admission::rbac_escalation;
-use fp_informer::Informer;
+use fp_base::{Gr, Segment};
+use fp_informer::{Informer, TableId};
 use fp_kcp::indexes::{Indexes, system_table};
 use fp_kcp::names::group;
 use fp_verbs::Surface;
@@ -36,6 +37,8 @@ pub fn workspace(shard: Arc<Surface>, informer: &Informer, indexes: &Indexes) ->
         authorizer: shard.authorizer.clone(),
         indexes: indexes.clone(),
         schemas: system_table(informer, group::APIS, "apiresourceschemas"),
+        service_accounts: informer
+            .table(&TableId { gr: Gr::new("", "serviceaccounts"), segment: Segment::Builtin }),
     });
     Box::new(move |virtual_request| {
         let request = Arc::new(ProviderRequest::new(shared.clone(), virtual_request));

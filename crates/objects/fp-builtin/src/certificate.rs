@@ -1,5 +1,9 @@
-//! CertificateSigningRequest (`pkg/registry/certificates`). No signer is implemented yet, so
-//! creating requests is rejected. Existing requests can be read, approved and deleted.
+//! CertificateSigningRequest (`pkg/registry/certificates`). As in kcp, the server signs nothing:
+//! requests are stored and approved here, and an external signer can add the certificate.
+
+mod validation;
+
+use std::collections::HashMap;
 
 use fp_go::time;
 use fp_object::meta::Meta;
@@ -12,8 +16,8 @@ use crate::strategy::DEFAULT_STRATEGY;
 pub const STRATEGY: Strategy = Strategy {
     prepare_create: |object| drop(object.remove("status")),
     prepare_update,
-    validate: |object| rules::validate_meta(object, false, |_, _| Vec::new()),
-    validate_update: rules::validate_meta_update_only,
+    validate: validation::create,
+    validate_update: validation::update,
     field_labels: &["spec.signerName"],
     field_value: |object, _| rules::text(object, &["spec", "signerName"]).to_owned(),
     reset_fields: |sub| match sub {
@@ -22,7 +26,6 @@ pub const STRATEGY: Strategy = Strategy {
         _ => &[&["spec"], &["status"]],
     },
     subresources: &["approval"],
-    unimplemented_feature: Some("Certificate signing"),
     ..DEFAULT_STRATEGY
 };
 
@@ -39,6 +42,7 @@ fn prepare_update(object: &mut Object, old: &Object, sub: Subresource) {
             stamp_conditions(object, old);
             let conditions = object.remove_at(&["status", "conditions"]);
             rules::restore(object, old, "status");
+            object.remove_at(&["status", "conditions"]);
             if let Some(conditions) = conditions {
                 object.map_mut(&["status"]).insert("conditions".into(), conditions);
             }
@@ -47,20 +51,17 @@ fn prepare_update(object: &mut Object, old: &Object, sub: Subresource) {
     }
 }
 
-fn is_decision(condition: &Value) -> bool {
-    matches!(condition.get("type").and_then(Value::as_str), Some("Approved" | "Denied"))
-}
-
+/// Undoes changes to the conditions `Approved` and `Denied`. Validation rejects adding or removing
+/// them.
 fn restore_decision(object: &mut Object, old: &Object) {
-    let mut old_decisions =
-        rules::list(old, &["status", "conditions"]).iter().filter(|c| is_decision(c));
-    let Some(Value::Array(list)) = object.map_mut(&["status"]).get_mut("conditions") else {
+    let old_conditions = rules::list(old, &["status", "conditions"]);
+    let Some(Value::Array(conditions)) = object.map_mut(&["status"]).get_mut("conditions") else {
         return;
     };
-    for condition in list.iter_mut().filter(|c| is_decision(c)) {
-        if let Some(previous) = old_decisions.next() {
-            *condition = previous.clone();
-        }
+    for kind in ["Approved", "Denied"] {
+        let before = old_conditions.iter().filter(|condition| condition["type"] == kind);
+        let after = conditions.iter_mut().filter(|condition| condition["type"] == kind);
+        after.zip(before).for_each(|(after, before)| after.clone_from(before));
     }
 }
 
@@ -68,12 +69,16 @@ fn restore_decision(object: &mut Object, old: &Object) {
 /// changed.
 fn stamp_conditions(object: &mut Object, old: &Object) {
     let now = time::now();
-    let old_conditions = rules::list(old, &["status", "conditions"]);
+    let identity = |condition: &Object| {
+        ["type", "status"].map(|field| rules::text(condition, &[field]).to_owned())
+    };
+    let old_conditions =
+        rules::list(old, &["status", "conditions"]).iter().filter_map(Value::as_object);
+    let old_conditions: HashMap<_, _> =
+        old_conditions.map(|condition| (identity(condition), condition)).collect();
     for condition in rules::objects_mut(object.map_mut(&["status"]), "conditions") {
         rules::set_default(condition, "lastUpdateTime", now.as_str());
-        let unchanged = old_conditions.iter().find(|c| {
-            c.get("type") == condition.get("type") && c.get("status") == condition.get("status")
-        });
+        let unchanged = old_conditions.get(&identity(condition));
         let previous = unchanged.and_then(|c| c.get("lastTransitionTime")).filter(|t| !t.is_null());
         let transition_time = previous.cloned().unwrap_or_else(|| now.as_str().into());
         rules::set_default(condition, "lastTransitionTime", transition_time);

@@ -22,4 +22,6 @@ mod rules;
 mod strategy;
 pub mod tables;
 
-pub use resources::{resource, resources, storage_version_hash, stored_as, stored_gv};
+pub use resources::{
+    resource, resources, storage_version_hash, stored_as, stored_gv, token_request,
+};

@@ -327,6 +327,15 @@ pub fn resource(group: &str, resource: &str) -> Option<&'static Arc<ResourceInfo
     RESOURCES.iter().find(|r| &*r.gr.group == group && &*r.gr.resource == resource)
 }
 
+/// Returns the description of a TokenRequest, which is only served as a subresource.
+pub fn token_request() -> &'static ResourceInfo {
+    static INFO: LazyLock<ResourceInfo> = LazyLock::new(|| {
+        let names = (AUTHN, "tokenrequests", "TokenRequest", Namespaced);
+        row(names, &review::BASE, &tables::authentication::TOKEN_REQUEST, columns::DEFAULT).info()
+    });
+    &INFO
+}
+
 /// Returns the resource whose storage keys and format `info` uses, if it is a different one. Events
 /// in `events.k8s.io` are stored as core events.
 pub fn stored_as(info: &ResourceInfo) -> Option<&'static Arc<ResourceInfo>> {

@@ -414,7 +414,6 @@ fn lists_unimplemented_features() {
     }
     expect![[r#"
         resourcequotas: Resource quota
-        certificatesigningrequests.certificates.k8s.io: Certificate signing
         mutatingadmissionpolicies.admissionregistration.k8s.io: Policy admission
         mutatingadmissionpolicybindings.admissionregistration.k8s.io: Policy admission
         mutatingwebhookconfigurations.admissionregistration.k8s.io: Webhook admission

@@ -43,7 +43,7 @@ const LEASE: &str = "intentional: Ferroplane does not write a per-process Lease 
 
 /// Pairs of pattern and reason. A pattern is a prefix, optionally followed by `*` and a required
 /// substring.
-const KNOWN_DIFFERENCES: [(&str, &str); 26] = [
+const KNOWN_DIFFERENCES: [(&str, &str); 27] = [
     ("openapi + * apis/apiextensions.k8s.io", DEFINITIONS),
     ("openapi + path /apis/apiextensions.k8s.io/", DEFINITIONS),
     ("openapi - * .well-known/openid-configuration", ISSUER),
@@ -62,6 +62,7 @@ const KNOWN_DIFFERENCES: [(&str, &str); 26] = [
     ("path - /livez/loopback-serving-certificate", HEALTH),
     ("path - /livez/poststarthook/", HEALTH),
     ("path - /readyz/etcd", HEALTH),
+    ("path + /readyz/authentication-files", HEALTH),
     ("path + /readyz/store", HEALTH),
     ("path - /readyz/log", HEALTH),
     ("path - /readyz/poststarthook/", HEALTH),

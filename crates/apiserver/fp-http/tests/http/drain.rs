@@ -1,6 +1,6 @@
 //! Graceful shutdown as seen by clients.
 
-use fp_auth::authenticate::Chain;
+use fp_auth::fixed::StaticTokens;
 use fp_http::Server;
 
 use super::*;
@@ -121,7 +121,7 @@ async fn goaway_chance_only_affects_http2() {
         response.headers().get("connection").is_some_and(|v| v == "close")
     };
     assert!(!gets_close_header(&env.server, http::Version::HTTP_2).await);
-    let anonymous_only = Arc::new(Chain { authenticators: Vec::new(), anonymous: true });
+    let anonymous_only = Arc::new(StaticTokens::from_iter([]));
     let server = build_server(&env.surface, anonymous_only, 1.0);
     assert!(gets_close_header(&server, http::Version::HTTP_2).await);
     assert!(!gets_close_header(&server, http::Version::HTTP_11).await);

@@ -222,6 +222,23 @@ async fn impersonation() {
     ] {
         check("kim", headers, not_allowed()).await;
     }
+    let warrant = "impersonate-user: robot\nimpersonate-extra-authorization.kcp.io%2fwarrant:";
+    for claim in [
+        r#"{"user":"x","groups":["system:masters"]}"#,
+        r#"{"user":"x","extra":{"authorization.kcp.io/warrant":["{}"]}}"#,
+    ] {
+        check("kim", &format!("{warrant} {claim}"), not_allowed()).await;
+    }
+    // Only administrators of all workspaces can name identities that reach beyond this one.
+    for headers in [
+        &format!(r#"{warrant} {{"user":"x","groups":["system:kcp:admin"]}}"#),
+        "impersonate-user: robot\nimpersonate-extra-authentication.kcp.io%2fscopes: cluster:other",
+        "impersonate-user: robot\nimpersonate-extra-authentication.kcp.io%2fcluster-name: other",
+    ] {
+        check("alice", headers, not_allowed()).await;
+        let got = env.send(&format!("GET {LAMPS}\nas: kim\n{headers}")).await.summary();
+        assert!(!got.contains("impersonat"), "{got}");
+    }
     // Callers can impersonate their own groups and the groups of service accounts.
     for headers in [
         "impersonate-user: robot\nimpersonate-group: system:kcp:admin",

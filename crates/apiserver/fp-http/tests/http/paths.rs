@@ -1,7 +1,8 @@
 //! Discovery, OpenAPI and all other paths.
 
 use async_trait::async_trait;
-use fp_auth::{Authenticator, User};
+use fp_auth::User;
+use fp_auth::login::{Authenticator, InvalidCredentials, Login, Token};
 
 use super::*;
 
@@ -246,17 +247,14 @@ async fn documents_and_status_pages() {
     );
 }
 
-/// Panics if there is no token.
+/// Panics on alice's token.
 struct PanickingAuthenticator;
 
 #[async_trait]
 impl Authenticator for PanickingAuthenticator {
-    async fn authenticate(
-        &self,
-        credentials: &fp_auth::Credentials<'_>,
-    ) -> Result<Option<User>, fp_auth::InvalidCredentials> {
-        assert!(credentials.token.is_some(), "deliberate panic");
-        Ok(Some(User::new("admin", &["system:masters"])))
+    async fn authenticate(&self, token: &Token<'_>) -> Result<Option<Login>, InvalidCredentials> {
+        assert_ne!(token.text, "alice-token", "deliberate panic");
+        Ok(Some(Login::new(User::new("admin", &["system:masters"]))))
     }
 }
 
@@ -264,7 +262,8 @@ impl Authenticator for PanickingAuthenticator {
 async fn panic_fails_only_one_request() {
     let env = start_env().await;
     let server = build_server(&env.surface, Arc::new(PanickingAuthenticator), 0.0);
-    let response = server.clone().handle(parse("GET /healthz"), peer(ClientCert::None)).await;
+    let response =
+        server.clone().handle(parse("GET /healthz\nas: alice"), peer(ClientCert::None)).await;
     assert_eq!(response.status().as_u16(), 500);
     let metrics = TestEnv { server, ..env }.send("GET /metrics\nas: admin").await;
     assert!(metrics.summary().contains("apiserver_panics_total 1\n"));

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use expect_test::Expect;
-use fp_auth::authenticate::{Chain, HashedTokens, hash_token};
+use fp_auth::fixed::StaticTokens;
+use fp_auth::login::{Authenticator, Chain, hash_token};
 use fp_auth::union::{AllowGroups, AllowPaths, Union};
-use fp_auth::{Attributes, Authenticator, Authorizer, Rules, User, Verdict};
+use fp_auth::{Attributes, Authorizer, Rules, User, Verdict};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr, Segment};
-use fp_http::{Config, Health, Mounts, OpenId, Server};
+use fp_http::{Anonymous, Authentication, Config, Health, Mounts, OpenId, Server};
 use fp_informer::Informer;
 use fp_keyspace::Layout;
 use fp_net::{ClientCert, Peer};
@@ -181,7 +182,7 @@ pub async fn start_env_with(infos: Vec<Arc<ResourceInfo>>) -> TestEnv {
     let user = |name: &str, groups: &[&str]| {
         (hash_token(&format!("{name}-token")), User::new(name, groups))
     };
-    let tokens = HashedTokens(vec![
+    let tokens = StaticTokens::from_iter([
         user("admin", &["system:masters", "system:authenticated"]),
         user("alice", &["system:authenticated"]),
         user("bob", &["system:authenticated"]),
@@ -200,16 +201,13 @@ pub async fn start_env_with(infos: Vec<Arc<ResourceInfo>>) -> TestEnv {
         conversion_cache: Arc::default(),
         write_locks: Arc::default(),
         gate: None,
-        token_reviewer: Arc::new(fp_verbs::surface::TokenReviewer {
-            authenticator: Arc::new(fp_auth::authenticate::CertAuthenticator),
-            audience: String::new(),
-        }),
+        authenticators: Arc::new(Chain::new(Vec::new(), Vec::new())),
+        token_issuer: Arc::default(),
         auditor: None,
         usage: Arc::default(),
         pool: Arc::default(),
     };
-    let authenticator = Arc::new(Chain { authenticators: vec![Arc::new(tokens)], anonymous: true });
-    let server = build_server(&surface, authenticator, 0.0);
+    let server = build_server(&surface, Arc::new(tokens), 0.0);
     TestEnv { server, surface, cluster_deleted }
 }
 
@@ -223,10 +221,17 @@ pub fn build_server(
         fairness: Some(Default::default()),
         join_trace: None,
         profiling: false,
-        authenticator,
+        authentication: Authentication {
+            tokens: Arc::new(Chain::new(vec![authenticator], vec!["server".into()])),
+            proxy: None,
+            anonymous: Anonymous::Everywhere,
+        },
         health: Health::new(),
         version: json!({"major": "1", "minor": "36"}),
-        openid: Some(OpenId { configuration: json!({"issuer": "i"}), keys: json!({"keys": []}) }),
+        openid: Some(OpenId {
+            configuration: Box::new(|| json!({"issuer": "i"})),
+            keys: Box::new(|| json!({"keys": []})),
+        }),
         started: "2026-01-02T03:04:05Z".into(),
         external_address: "127.0.0.1:6443".into(),
         goaway_chance,

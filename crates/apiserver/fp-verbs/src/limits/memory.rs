@@ -12,12 +12,13 @@ mod steps;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use fp_auth::{User, effective};
+use fp_base::ClusterName;
 use fp_object::status::Status;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -28,6 +29,10 @@ use super::pool::fraction_of_cores;
 
 /// The maximum memory that all requests together can reserve.
 const TOTAL_BYTES: usize = 192 << 20;
+/// The limits for the service accounts and own users of all workspaces of one tenant. A tenant can
+/// create many workspaces, and each counts as a user.
+const TENANT_BYTES: usize = TOTAL_BYTES / 2;
+const TENANT_WATCHES: usize = 100_000;
 /// The maximum memory that one user's requests can reserve.
 pub const USER_BYTES: usize = 24 << 20;
 /// The maximum memory for one user's requests that hold no response permit. See
@@ -59,6 +64,15 @@ pub struct MemoryLimiter {
     /// Limits the number of concurrent long steps.
     long_steps: Semaphore,
     users: Mutex<HashMap<String, Arc<UserLimits>>>,
+    tenants: Mutex<HashMap<String, Arc<TenantLimits>>>,
+    workspace_path: Box<WorkspacePath>,
+}
+
+type WorkspacePath = dyn Fn(&ClusterName) -> Option<String> + Send + Sync;
+
+struct TenantLimits {
+    bytes: Arc<Semaphore>,
+    watches: Arc<Semaphore>,
 }
 
 /// The limits shared by one user's requests.
@@ -71,19 +85,28 @@ struct UserLimits {
     overhead_bytes: Arc<Semaphore>,
     history: Semaphore,
     steps: StepScheduler,
+    tenant: OnceLock<Arc<TenantLimits>>,
 }
 
 impl Default for MemoryLimiter {
     fn default() -> Self {
-        Self {
-            global: Arc::new(Semaphore::new(TOTAL_BYTES / UNIT_BYTES)),
-            long_steps: Semaphore::new(fraction_of_cores(2)),
-            users: Mutex::default(),
-        }
+        Self::new(|_| None)
     }
 }
 
 impl MemoryLimiter {
+    pub fn new(
+        workspace_path: impl Fn(&ClusterName) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            global: Arc::new(Semaphore::new(TOTAL_BYTES / UNIT_BYTES)),
+            long_steps: Semaphore::new(fraction_of_cores(2)),
+            users: Mutex::default(),
+            tenants: Mutex::default(),
+            workspace_path: Box::new(workspace_path),
+        }
+    }
+
     /// Waits for one of the user's response permits, and returns an empty reservation that holds
     /// it.
     ///
@@ -108,11 +131,26 @@ impl MemoryLimiter {
 
     /// Creates an empty reservation without a response permit.
     pub fn new_reservation(self: &Arc<Self>, user: &User) -> MemoryReservation {
-        MemoryReservation {
-            memory: self.clone(),
-            user_limits: self.user_limits(&payer(user)),
-            held: Arc::default(),
+        let user_limits = self.user_limits(&payer(user));
+        if let Some(home) = effective::home(user) {
+            user_limits.tenant.get_or_init(|| self.tenant_limits(home));
         }
+        MemoryReservation { memory: self.clone(), user_limits, held: Arc::default() }
+    }
+
+    fn tenant_limits(&self, cluster: &str) -> Arc<TenantLimits> {
+        let path = ClusterName::parse(cluster).ok().and_then(|name| (self.workspace_path)(&name));
+        let tenant = fp_base::top_level_path(path.as_deref().unwrap_or(cluster));
+        let mut tenants = self.tenants.lock();
+        if tenants.len() == tenants.capacity() {
+            tenants.retain(|_, tenant| Arc::strong_count(tenant) > 1);
+        }
+        let new = || {
+            let [bytes, watches] =
+                [TENANT_BYTES / UNIT_BYTES, TENANT_WATCHES].map(|n| Arc::new(Semaphore::new(n)));
+            Arc::new(TenantLimits { bytes, watches })
+        };
+        tenants.entry(tenant.to_owned()).or_insert_with(new).clone()
     }
 
     /// Reserves memory for a request that has no response permit, for example for an unread error
@@ -141,37 +179,50 @@ impl MemoryLimiter {
             overhead_bytes: Arc::new(Semaphore::new(USER_OVERHEAD_BYTES)),
             history: Semaphore::new(1),
             steps: StepScheduler::default(),
+            tenant: OnceLock::new(),
         });
         users.insert(name.to_owned(), new.clone());
         new
     }
 
-    /// Acquires `n` units from the user's limit and then from the global limit.
+    /// Acquires `n` units from the limits of the user, the tenant and the server, in that order.
     async fn acquire_units(&self, user: &UserLimits, n: u32) -> Option<MemoryPermits> {
-        if let Ok(user_permit) = user.bytes.clone().try_acquire_many_owned(n)
-            && let Ok(global_permit) = self.global.clone().try_acquire_many_owned(n)
-        {
-            return Some(MemoryPermits { user_permit, global_permit });
-        }
-        let both = async {
-            let user_permit = user.bytes.clone().acquire_many_owned(n).await.ok()?;
-            let global_permit = self.global.clone().acquire_many_owned(n).await.ok()?;
-            Some(MemoryPermits { user_permit, global_permit })
+        let acquire = |limit: &Arc<Semaphore>| {
+            let limit = limit.clone();
+            async move {
+                match limit.clone().try_acquire_many_owned(n) {
+                    Ok(permit) => Some(permit),
+                    Err(_) => limit.acquire_many_owned(n).await.ok(),
+                }
+            }
         };
-        tokio::time::timeout(ACQUIRE_TIMEOUT, both).await.ok().flatten()
+        let all = async {
+            let user_permit = acquire(&user.bytes).await?;
+            let tenant_permit = match user.tenant.get() {
+                Some(tenant) => Some(acquire(&tenant.bytes).await?),
+                None => None,
+            };
+            Some(MemoryPermits {
+                user_permit,
+                tenant_permit,
+                global_permit: acquire(&self.global).await?,
+            })
+        };
+        tokio::time::timeout(ACQUIRE_TIMEOUT, all).await.ok().flatten()
     }
 }
 
 /// Returns the name of the account that a user's requests are charged to.
 ///
-/// Service accounts are charged per workspace, because a workspace's owner can create any number of
-/// them and different workspaces use the same names.
+/// A workspace's service accounts are charged together, and so are the users of its own issuers.
+/// Its owner can create any number of them, under names that other people have too.
 pub fn payer(user: &User) -> Cow<'_, str> {
-    match user.extra.get(effective::CLUSTER_NAME).map(Vec::as_slice) {
-        Some([cluster]) if effective::is_service_account(user) => {
-            format!("system:serviceaccounts of {cluster}").into()
+    match effective::home(user) {
+        Some(cluster) if effective::is_service_account(user) => {
+            ["system:serviceaccounts of ", cluster].concat().into()
         }
-        _ => user.name.as_str().into(),
+        Some(cluster) => ["system:users of ", cluster].concat().into(),
+        None => user.name.as_str().into(),
     }
 }
 
@@ -196,6 +247,7 @@ impl Drop for WaitingGuard<'_> {
 #[derive(Default)]
 struct HeldPermits {
     permit: Option<OwnedSemaphorePermit>,
+    _tenant_watch: Option<OwnedSemaphorePermit>,
     units: Option<MemoryPermits>,
 }
 
@@ -207,6 +259,7 @@ impl HeldPermits {
 
 struct MemoryPermits {
     user_permit: OwnedSemaphorePermit,
+    tenant_permit: Option<OwnedSemaphorePermit>,
     global_permit: OwnedSemaphorePermit,
 }
 
@@ -256,6 +309,9 @@ impl MemoryReservation {
         match &mut self.held.lock().units {
             Some(units) => {
                 units.user_permit.merge(taken.user_permit);
+                if let Some((held, more)) = units.tenant_permit.as_mut().zip(taken.tenant_permit) {
+                    held.merge(more);
+                }
                 units.global_permit.merge(taken.global_permit);
             }
             units @ None => *units = Some(taken),
@@ -300,9 +356,13 @@ impl MemoryReservation {
     /// 429 if the user has too many watches or the memory does not become available in time.
     pub async fn for_watch(&self, bytes: usize) -> Result<Self, Status> {
         let reservation = self.for_events();
-        let permit =
-            self.user_limits.watches.clone().try_acquire_owned().map_err(|_| too_many_watches())?;
-        reservation.held.lock().permit = Some(permit);
+        let take = |limit: &Arc<Semaphore>| {
+            limit.clone().try_acquire_owned().map_err(|_| too_many_watches())
+        };
+        let permit = Some(take(&self.user_limits.watches)?);
+        let tenant = self.user_limits.tenant.get();
+        let tenant_watch = tenant.map(|tenant| take(&tenant.watches)).transpose()?;
+        *reservation.held.lock() = HeldPermits { permit, _tenant_watch: tenant_watch, units: None };
         reservation.reserve(bytes).await?;
         Ok(reservation)
     }
@@ -360,110 +420,4 @@ fn too_many_requests() -> Status {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::pin::pin;
-
-    use super::steps::{LONG_STEP, cpu_time};
-    use super::*;
-
-    fn user(name: &str) -> User {
-        User::new(name, &[])
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn limits_memory_per_user() {
-        let memory = Arc::<MemoryLimiter>::default();
-        let reservation_for = |name: &str| memory.new_reservation(&user(name));
-        let (first, second, small, other) = (
-            reservation_for("alice"),
-            reservation_for("alice"),
-            reservation_for("alice"),
-            reservation_for("bob"),
-        );
-        first.reserve(USER_BYTES).await.expect("no other reservations");
-        assert_eq!(
-            second
-                .reserve(UNCOUNTED_BYTES + UNIT_BYTES)
-                .await
-                .expect_err("the user's limit is reached")
-                .code,
-            429
-        );
-        small.reserve(UNCOUNTED_BYTES).await.expect("small allocations are not counted");
-        other.reserve(USER_BYTES).await.expect("each user has a separate limit");
-        drop(first);
-        second.reserve(10 * USER_BYTES).await.expect("an oversized request is capped at the limit");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn response_holds_reservation_until_sent() {
-        let memory = Arc::<MemoryLimiter>::default();
-        let reservation = memory.new_reservation(&user("alice"));
-        reservation.reserve(1 << 20).await.expect("memory is available");
-        // Reserving the same amount again has no effect.
-        reservation.reserve(1 << 20).await.expect("memory is available");
-        let body = reservation.hold_until_sent(Bytes::from_static(b"body"));
-        let in_use = || (TOTAL_BYTES / UNIT_BYTES - memory.global.available_permits()) * UNIT_BYTES;
-        assert_eq!((&*body, in_use()), (&b"body"[..], 1 << 20));
-        drop(body);
-        assert_eq!(in_use(), 0);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn limits_response_permits_per_user() {
-        let memory = Arc::<MemoryLimiter>::default();
-        let (alice, bob) = (user("alice"), user("bob"));
-        let mut open = Vec::new();
-        for _ in 0..USER_RESPONSE_PERMITS {
-            open.push(memory.admit(&alice).await.expect("a permit is available"));
-        }
-        assert_eq!(memory.admit(&alice).await.err().expect("all permits are taken").code, 429);
-        memory.admit(&bob).await.expect("each user has separate permits");
-        let response =
-            open.pop().expect("the list is not empty").hold_until_sent(Bytes::from_static(b"ok"));
-        assert_eq!(
-            memory.admit(&alice).await.err().expect("the response still holds its permit").code,
-            429
-        );
-        drop(response);
-        memory.admit(&alice).await.expect("the permit has been released");
-    }
-
-    /// Runs a step that blocks until another task has run on the single worker thread.
-    async fn assert_step_does_not_block_runtime(reservation: MemoryReservation) {
-        let (started_tx, started_rx) = tokio::sync::oneshot::channel();
-        let (other, wait) = std::sync::mpsc::channel();
-        let step = tokio::spawn(async move {
-            let work = async move {
-                started_tx.send(()).expect("the receiver is alive");
-                wait.recv_timeout(Duration::from_secs(10))
-            };
-            reservation.run_steps(pin!(work)).await
-        });
-        started_rx.await.expect("the step begins");
-        tokio::spawn(async move { other.send(()) });
-        step.await.expect("no panic").expect("the other task runs meanwhile");
-    }
-
-    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn long_step_does_not_delay_other_tasks() {
-        let memory = Arc::<MemoryLimiter>::default();
-        let large = memory.new_reservation(&User::new("alice", &[]));
-        large.reserve(LONG_WORK_BYTES).await.expect("memory is available");
-        assert_step_does_not_block_runtime(large).await;
-
-        let small = memory.new_reservation(&User::new("bob", &[]));
-        // The first slow step only enables measurement. A later step has to confirm the CPU usage.
-        for _ in 0..1000 {
-            if small.expects_long_step() {
-                break;
-            }
-            let busy = async {
-                let end = cpu_time() + 2 * LONG_STEP;
-                while cpu_time() < end {}
-            };
-            small.run_steps(pin!(busy)).await;
-        }
-        assert_step_does_not_block_runtime(small).await;
-    }
-}
+mod tests;

@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use fp_auth::User;
+use fp_auth::effective::is_chosen_by_tenant;
 use fp_base::Revision;
 use fp_object::status::Status;
 use fp_registry::{Error, Freshness, Watch, WatchFrom, WatchItem};
@@ -42,10 +44,10 @@ pub async fn watch(resolved: ResolvedRequest<'_>, query: &Query) -> Result<Respo
     let options = ListOptions::parse(query, true)?;
     let selector_bytes = SELECTOR_FACTOR * (options.labels.len() + options.fields.len());
     // The request context and its audit record live as long as the watch. A tenant chooses the size of
-    // an impersonated user.
-    let impersonated = Some(resolved.user).filter(|user| user.impersonator.is_some());
-    let user_bytes =
-        impersonated.map_or(0, |user| user.name.len() + user.uid.len() + user.attribute_bytes());
+    // an impersonated user, and of its own issuer's users.
+    let users = std::iter::successors(Some(resolved.user), |user| user.impersonator.as_deref());
+    let user_bytes: usize =
+        users.filter(|user| is_chosen_by_tenant(user)).map(User::memory_bytes).sum();
     let context_bytes = 2 * (user_bytes + resolved.namespace.len());
     let watch_reservation = match resolved.reservation {
         Some(reservation) => Some(reservation.for_watch(selector_bytes + context_bytes).await?),

@@ -1,7 +1,9 @@
 //! Adds the objects of a request and its response to the audit record.
 
 use fp_audit::Level;
+use fp_builtin::tables::authentication::{TOKEN_REQUEST, TOKEN_REVIEW};
 use fp_object::meta::Meta;
+use fp_object::proto::Message;
 use fp_object::status::Status;
 use fp_object::{Value, json, yaml};
 use fp_schema::ResourceInfo;
@@ -14,11 +16,13 @@ use crate::response::Response;
 use crate::view::{ObjectBody, ObjectView};
 
 pub fn record_request(context: &mut RequestContext, info: &ResourceInfo) {
+    let is_token_request = context.attributes().subresource == "token";
+    let info = if is_token_request { fp_builtin::token_request() } else { info };
     if context.audit_at(Level::Request).is_some()
         && let Some(object) = decode(&context.request, context.action.verb(), info)
         && let Some(record) = context.audit_at(Level::Request)
     {
-        record.set_request_object(object);
+        record.set_request_object(without_token(object, info.proto));
     }
 }
 
@@ -31,21 +35,45 @@ pub async fn record_response(
 ) {
     if context.audit_at(Level::Metadata).is_some() && context.action.verb() == Some(Verb::Create) {
         context.created_name = created_name(result).filter(|name| !name.is_empty());
+        if let (Some(id), Some(record)) = (issued_id(result), context.audit_at(Level::Metadata)) {
+            record.annotate("authentication.kubernetes.io/issued-credential-id", &id);
+        }
     }
     let (Some(record), Ok(response)) = (context.audit_at(Level::RequestResponse), result) else {
         return;
     };
     match response {
         Response::Object { view, .. } => record.set_response_object(to_value(view)),
-        Response::Plain { object, .. } | Response::Success { status: object, .. } => {
-            record.set_response_object(object.clone().into());
+        Response::Plain { object, proto, .. } => {
+            record.set_response_object(without_token(object.clone().into(), *proto));
         }
+        Response::Success { status, .. } => record.set_response_object(status.clone().into()),
         Response::List(list) => match Box::pin(list_to_value(list, reservation)).await {
             Some(list) => record.set_response_object(list),
             None => record.set_truncated(),
         },
         Response::Watch(_) => {}
     }
+}
+
+/// Returns the id of the token in a TokenRequest, which links its later uses to this request.
+fn issued_id(result: &Result<Response, Status>) -> Option<String> {
+    let Ok(Response::Plain { object, proto: Some(message), .. }) = result else { return None };
+    let token = object.text(&["status", "token"]).filter(|_| message.name == TOKEN_REQUEST.name)?;
+    fp_token::jwt::Jwt::parse(token)?.claims().credential_id()?.1.pop()
+}
+
+/// Hides the token in a TokenReview or TokenRequest, because readers of the log could use it.
+fn without_token(mut object: Value, message: Option<&Message>) -> Value {
+    let pointer = match message.map(|message| message.name) {
+        Some(name) if name == TOKEN_REVIEW.name => "/spec/token",
+        Some(name) if name == TOKEN_REQUEST.name => "/status/token",
+        _ => return object,
+    };
+    if let Some(token) = object.pointer_mut(pointer) {
+        *token = "[redacted]".into();
+    }
+    object
 }
 
 /// Returns `None` if there is no body or it is invalid.

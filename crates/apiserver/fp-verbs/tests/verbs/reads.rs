@@ -132,7 +132,7 @@ async fn reviews() {
             201 {"apiVersion":"authorization.k8s.io/v1","kind":"SelfSubjectRulesReview","metadata":{},"spec":{},"status":{"incomplete":false,"nonResourceRules":[{"nonResourceURLs":["*"],"verbs":["get","list","watch"]}],"resourceRules":[{"apiGroups":["*"],"resources":["*"],"verbs":["get","list","watch"]}]}}
             201 {"apiVersion":"authentication.k8s.io/v1","kind":"SelfSubjectReview","metadata":{"creationTimestamp":"T"},"status":{"userInfo":{"groups":["system:masters"],"username":"alice"}}}
             201 {"apiVersion":"authentication.k8s.io/v1","kind":"TokenReview","metadata":{},"spec":{"token":"x"},"status":{"error":"invalid bearer token","user":{}}}
-            501 NotImplemented serviceaccounts/token is not served by this version of Ferroplane"#]],
+            404 NotFound serviceaccounts "x" not found"#]],
     )
     .await;
 }

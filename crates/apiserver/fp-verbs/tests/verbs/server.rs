@@ -239,10 +239,8 @@ impl Server {
             conversion_cache: Arc::default(),
             write_locks: Arc::default(),
             gate: None,
-            token_reviewer: Arc::new(fp_verbs::surface::TokenReviewer {
-                authenticator: Arc::new(fp_auth::authenticate::CertAuthenticator),
-                audience: String::new(),
-            }),
+            authenticators: Arc::new(fp_auth::login::Chain::new(Vec::new(), Vec::new())),
+            token_issuer: Arc::default(),
             auditor: None,
             usage: Arc::default(),
             pool: Arc::default(),

@@ -20,6 +20,14 @@ pub struct ParseNetworkError;
 
 impl Network {
     pub const LOOPBACK: [Self; 2] = [v4([127, 0, 0, 0], 8), v6([0, 0, 0, 0, 0, 0, 0, 1], 128)];
+    /// The private ranges of RFC 1918, 6598 and 4193.
+    pub const PRIVATE: [Self; 5] = [
+        v4([10, 0, 0, 0], 8),
+        v4([100, 64, 0, 0], 10),
+        v4([172, 16, 0, 0], 12),
+        v4([192, 168, 0, 0], 16),
+        v6([0xfc00, 0, 0, 0, 0, 0, 0, 0], 7),
+    ];
 
     fn contains(&self, address: IpAddr) -> bool {
         let (network, address, n_bits) = match (self.address, address) {

@@ -38,8 +38,9 @@ pub fn client_config(
         Some(pair) => {
             let chain: Result<_, _> = CertificateDer::pem_slice_iter(&pair.chain).collect();
             let chain = chain.map_err(|e| format!("client certificate: {e}"))?;
-            let key =
-                PrivateKeyDer::from_pem_slice(&pair.key).map_err(|e| format!("client key: {e}"))?;
+            // The parser's message can quote the key.
+            let key = PrivateKeyDer::from_pem_slice(&pair.key)
+                .map_err(|_| "client key: no valid private key found")?;
             config.with_client_auth_cert(chain, key).map_err(|e| e.to_string())?
         }
     };

@@ -78,7 +78,9 @@ async fn call(url: &str, ca_bundle: &str) -> String {
     let body = Bytes::from_static(b"hello");
     let post = PostRequest { url, ca_bundle: ca_bundle.as_bytes(), body, timeout };
     match dialer().post(post).await {
-        Ok(PostResponse { code, body }) => format!("{code} {}", String::from_utf8_lossy(&body)),
+        Ok(super::Response { code, body, .. }) => {
+            format!("{code} {}", String::from_utf8_lossy(&body))
+        }
         Err(error) => format!("error: {error}"),
     }
 }

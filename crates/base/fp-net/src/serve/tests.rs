@@ -60,6 +60,7 @@ fn options(server: &Ca, clients: Option<&Ca>) -> TlsOptions {
             (vec!["*.wild.example".into()], cert_and_key("a.wild.example")),
         ],
         client_ca: clients.map(|c| c.pem.clone().into_bytes()),
+        proxy_ca: None,
         min_version: String::new(),
         cipher_suites: vec![],
         curves: vec![],
@@ -402,7 +403,10 @@ fn validates_tls_options() {
     );
     check(|o| o.curves = vec![4588, 29], "");
     check(|o| o.curves = vec![1], "TLS group 1 is not supported");
-    check(|o| o.default.key.clear(), "cannot read TLS private key as PEM: no items found");
+    check(
+        |o| o.default.key.clear(),
+        "cannot read TLS private key as PEM: no valid private key found",
+    );
     check(
         |o| o.client_ca = Some(vec![]),
         "cannot read client CA bundle as PEM: no certificate found",

@@ -191,8 +191,7 @@ fn create_admin_binding(s: &LogicalClusterSnapshot<'_>) -> Option<Action> {
     if s.has_admin || s.cluster.is_system() || Phase::of(s.object) > Phase::Initializing {
         return None;
     }
-    let spec: LogicalClusterSpec = api::parse_field(s.object, "spec");
-    let user = match spec.created_by {
+    let user = match api::creator(s.object) {
         Some(user) => user.username,
         None => {
             let owner = s.object.annotation(names::OWNER)?;

@@ -102,7 +102,7 @@ impl ObjectCounts {
 
 /// Returns the path of the top-level workspace that contains a cluster, such as `root:acme`.
 fn tenant_of(cluster: &ClusterName, paths: &Paths) -> Option<String> {
-    Some(paths.path(cluster)?.split(':').take(2).collect::<Vec<_>>().join(":"))
+    Some(fp_base::top_level_path(&paths.path(cluster)?).to_owned())
 }
 
 /// Returns the JSON size of an object. For a large object, adds an estimate of the memory used by

@@ -14,6 +14,7 @@ use fp_object::Object;
 use fp_object::meta::Meta;
 use fp_object::selector::Operator;
 use fp_object::status::Status;
+use fp_token::service_account::{NAME_ANNOTATION, SECRET_KEY, SECRET_TYPE};
 use fp_verbs::request::Verb;
 
 use super::claimed::ClaimedObjects;
@@ -64,6 +65,9 @@ impl Plugin for WithinClaims {
             Some(binding) if claims::is_bindings(&attributes.info.gr) => {
                 self.check_claims_unchanged(attributes, binding).await
             }
+            Some(secret) if attributes.is("", "secrets") => {
+                self.check_token_secret(attributes, secret)
+            }
             _ => Ok(()),
         }
     }
@@ -75,6 +79,40 @@ impl WithinClaims {
         let verb =
             if attributes.operation == Operation::Create { Verb::Create } else { self.0.verb };
         self.0.claims(attributes.cluster, verb)
+    }
+
+    /// Stops a provider with a claim on Secrets from obtaining the token of any service account. The
+    /// server fills in a token Secret that has none, so the account must be claimed too.
+    fn check_token_secret(
+        &self,
+        attributes: &Attributes<'_>,
+        secret: &Object,
+    ) -> Result<(), Status> {
+        let has_token = secret.text(&["data", SECRET_KEY]).is_some_and(|token| !token.is_empty());
+        if secret.text(&["type"]) != Some(SECRET_TYPE) || has_token {
+            return Ok(());
+        }
+        let ClaimedObjects { shared, export, .. } = &*self.0;
+        let name = secret.annotation(NAME_ANNOTATION).unwrap_or_default();
+        let account = shared.service_accounts.get(&fp_registry::key(
+            attributes.cluster,
+            attributes.namespace,
+            name,
+        ));
+        // `create` alone gives no control over the accounts that the consumer already has.
+        let is_claimed = |verb| {
+            let claims =
+                shared.claims(attributes.cluster, export, shared.service_accounts.id(), verb);
+            let mut selectors = claims.iter().map(|claim| &claim.selector);
+            account
+                .as_ref()
+                .is_some_and(|account| selectors.any(|one| one.matches(&account.labels)))
+        };
+        if is_claimed("create") && (is_claimed("update") || is_claimed("patch")) {
+            return Ok(());
+        }
+        let message = "a token Secret requires an accepted claim for the verbs \"create\" and \"update\" that selects its existing ServiceAccount";
+        Err(forbidden(attributes, Some(secret), message))
     }
 
     /// Stops a provider with a claim on APIBindings from changing claims. It could otherwise take

@@ -17,6 +17,7 @@ pub struct Shared {
     pub indexes: Indexes,
     /// The APIResourceSchemas.
     pub schemas: Arc<Table>,
+    pub service_accounts: Arc<Table>,
 }
 
 impl Shared {

@@ -9,7 +9,7 @@ use fp_auth::{Attributes, Authorizer, Check, User, Verdict, effective, rules};
 use fp_base::{ClusterName, ClusterScope};
 use fp_informer::{Entry, Table};
 use fp_kcp::admission::TypeLookup;
-use fp_kcp::api::{self, LogicalClusterSpec, UserInfo};
+use fp_kcp::api::{self, UserInfo};
 use fp_kcp::clusters::is_marked_inactive;
 use fp_kcp::names::{self, group, groups};
 use fp_verbs::surface::Gate;
@@ -104,8 +104,7 @@ impl Gates {
         let permissions =
             workspace_type.as_ref().map_or(&[][..], |found| hook.permissions(&found.value));
         if permissions.is_empty() {
-            let creator = api::parse_field::<LogicalClusterSpec>(&object, "spec").created_by;
-            let creator = creator.ok_or_else(|| {
+            let creator = api::creator(&object).ok_or_else(|| {
                 format!("needs {}Permissions, because the workspace has no creator", hook.noun)
             })?;
             return Ok(as_creator(creator, attributes.user, cluster));
@@ -145,8 +144,6 @@ fn as_creator(creator: UserInfo, caller: &User, cluster: &ClusterName) -> User {
     }
     // Outside the workspace, only the caller's own permissions apply.
     user.extra.insert(effective::SCOPES.into(), cluster_scope());
-    // This extra would give a service account a global name, to which scopes do not apply.
-    user.extra.remove(effective::CLUSTER_NAME);
     user.extra.insert(effective::WARRANT.into(), vec![effective::warrant(caller.clone())]);
     User { impersonator: Some(Arc::new(caller.clone())), ..user }
 }

@@ -1,13 +1,12 @@
-//! Builds the audit webhook client from a file in kubeconfig format.
+//! Builds the client for one of the operator's webhooks from a file in kubeconfig format.
 
-use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use fp_audit::webhook::PostFn;
+use fp_auth::webhook::Post;
 use fp_net::{CertAndKey, Upstream};
 use http::Request;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -27,7 +26,7 @@ const UNSUPPORTED: [&str; 7] = [
     "as",
 ];
 
-pub fn client(file: &Path) -> Result<PostFn> {
+pub fn client(file: &Path) -> Result<Post> {
     let config: Value = config_file::read(file)?;
     let context = find_by_name(&config, "context", &config["current-context"]);
     let (cluster, user) = (
@@ -51,13 +50,13 @@ pub fn client(file: &Path) -> Result<PostFn> {
         request = request.header(AUTHORIZATION, credentials);
     }
     let request = request.body(())?;
-    Ok(Box::new(move |events| {
-        let (upstream, request) = (upstream.clone(), request.clone().map(|()| events));
+    Ok(Arc::new(move |body| {
+        let (upstream, request) = (upstream.clone(), request.clone().map(|()| body));
         Box::pin(async move {
-            let (head, body) = upstream.send(request).await.map_err(io::Error::other)?.into_parts();
-            // The connection is only reused once the body has been read.
-            let _ = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-            Ok(head.status.as_u16())
+            let (head, body) =
+                upstream.send(request).await.map_err(|e| e.to_string())?.into_parts();
+            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
+            Ok((head.status.as_u16(), body.ok().map(|body| body.to_bytes())))
         })
     }))
 }

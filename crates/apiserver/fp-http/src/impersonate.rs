@@ -1,32 +1,22 @@
-//! Authentication and impersonation.
-//!
-//! `X-Remote-*` headers are never read, because this server does not trust any authenticating
-//! proxy.
+//! Impersonation.
 //!
 //! Impersonation is stricter than in kcp, whose list of reserved groups has grown with each
 //! security advisory. We reserve names that start with `system:` or `apis.kcp.io:` and extras that
-//! contain `kcp.io`, unless they stay within the request's cluster.
+//! contain `kcp.io`, unless they give the caller nothing new.
 //!
-//! Sources: apiserver's `endpoints/filters/{authentication,impersonation}`, kcp's
+//! Sources: apiserver's `endpoints/filters/impersonation`, kcp's
 //! `pkg/server/filters/impersonation.go`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fp_auth::effective::{SCOPES, WARRANT, parse_warrant};
-use fp_auth::{
-    AUTHENTICATED, Attributes, Authenticator, Authorizer, Credentials, UNAUTHENTICATED, User,
-};
+use fp_auth::effective::{CLUSTER_NAME, SCOPES, SERVICE_ACCOUNT, WARRANT, parse_warrant};
+use fp_auth::{AUTHENTICATED, Attributes, Authorizer, UNAUTHENTICATED, User, is_reserved_name};
 use fp_base::ClusterScope;
-use fp_base::well_known::{DERIVED_USER_PREFIX, DOMAIN};
-use fp_net::Peer;
+use fp_base::well_known::{ADMIN_GROUP, DOMAIN};
 use fp_object::status::{Status, StatusSubject};
-use fp_verbs::RequestContext;
 use fp_verbs::authorize::forbidden;
-use fp_verbs::limits::memory;
 use http::HeaderMap;
-use http::header::AUTHORIZATION;
-use http::request::Parts;
 
 /// The maximum number of `Impersonate-*` headers. Each requires an authorization check.
 const IMPERSONATE_HEADERS_MAX: usize = 128;
@@ -35,71 +25,6 @@ const USER: &str = "impersonate-user";
 const GROUP: &str = "impersonate-group";
 const UID: &str = "impersonate-uid";
 const EXTRA: &str = "impersonate-extra-";
-const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
-
-/// Sets the caller of the context from the request's credentials.
-pub async fn authenticate(
-    context: &mut RequestContext,
-    authenticator: &dyn Authenticator,
-    head: &Parts,
-    peer: &Peer,
-) -> Result<(), Status> {
-    let caller = verify(authenticator, &head.headers, peer).await.map_err(|reason| {
-        context.authentication_error = Some(reason);
-        Status::unauthorized()
-    })?;
-    if caller.name != fp_auth::ANONYMOUS {
-        peer.owner.get_or_init(|| memory::payer(&caller).into_owned());
-    }
-    context.set_caller(caller);
-    Ok(())
-}
-
-/// Verifies the credentials. The error message is meant for the log, not for the client.
-async fn verify(
-    authenticator: &dyn Authenticator,
-    headers: &HeaderMap,
-    peer: &Peer,
-) -> Result<Arc<User>, String> {
-    let token = bearer_token(headers);
-    let (client_cert, cert_error) = match peer.cert.trusted() {
-        Ok(cert) => (cert, None),
-        Err(reason) => (None, Some(reason)),
-    };
-    // A connection's certificate never changes, so we cache its user.
-    let by_cert_only = token.is_none() && client_cert.is_some();
-    if by_cert_only
-        && let Some(user) = peer.cert_cache.get().and_then(|m| m.downcast_ref::<Arc<User>>())
-    {
-        return Ok(user.clone());
-    }
-    // An invalid certificate never falls back to anonymous access, but a token can still
-    // authenticate the request.
-    if let (Some(reason), None) = (cert_error, token) {
-        return Err(format!("the client certificate is not valid: {reason}"));
-    }
-    match authenticator.authenticate(&Credentials { token, client_cert }).await {
-        Ok(Some(user)) => {
-            let user = Arc::new(user);
-            if by_cert_only {
-                let _ = peer.cert_cache.set(Box::new(user.clone()));
-            }
-            Ok(user)
-        }
-        Ok(None) => Err("no known credentials".into()),
-        Err(reason) => Err(reason.to_string()),
-    }
-}
-
-/// Extracts the token from `Authorization: Bearer <token>`. Other schemes are ignored.
-fn bearer_token(headers: &HeaderMap) -> Option<&str> {
-    let text = headers.get(AUTHORIZATION)?.to_str().ok()?.trim();
-    let (scheme, token) = text.split_once(' ')?;
-    let token = token.trim();
-    // Like Go, use only the first word after the scheme.
-    let token = token.split(' ').next().unwrap_or("");
-    (scheme.eq_ignore_ascii_case("bearer") && !token.is_empty()).then_some(token)
-}
 
 /// The contents of the `Impersonate-*` headers.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -231,22 +156,43 @@ fn requests_reserved_identity(
     requested: &ImpersonationRequest,
     scope: Option<&ClusterScope>,
 ) -> bool {
-    let group = |name: &String| {
+    let is_admin = caller.in_group(ADMIN_GROUP) && !caller.extra.contains_key(SCOPES);
+    let is_reserved_extra = |(key, values): (&String, &Vec<String>)| {
+        let is_allowed =
+            is_confined(key, values, scope) || (is_admin && is_open_to_admin(caller, key, values));
+        key.contains(DOMAIN) && !is_allowed
+    };
+    has_reserved_name(caller, &requested.user, &requested.groups)
+        || requested.extra.iter().any(is_reserved_extra)
+}
+
+fn has_reserved_name(caller: &User, name: &str, groups: &[String]) -> bool {
+    let is_reserved_group = |name: &String| {
         let is_unrestricted = name == "system:serviceaccounts"
             || name.starts_with("system:serviceaccounts:")
             || name == UNAUTHENTICATED;
         is_reserved_name(name) && !is_unrestricted && !caller.in_group(name)
     };
-    let name = &requested.user;
-    let user = is_reserved_name(name)
+    let is_reserved_user = is_reserved_name(name)
         && !name.starts_with(SERVICE_ACCOUNT)
         && name != fp_auth::ANONYMOUS
-        && *name != caller.name;
-    user || requested.groups.iter().any(group)
-        || requested
-            .extra
-            .iter()
-            .any(|(key, values)| key.contains(DOMAIN) && !is_confined(key, values, scope))
+        && name != caller.name;
+    is_reserved_user || groups.iter().any(is_reserved_group)
+}
+
+/// Returns whether an administrator of all workspaces may impersonate one of kcp's extras. Such a
+/// caller gains nothing from another cluster's identities, but must not gain reserved groups.
+fn is_open_to_admin(caller: &User, key: &str, values: &[String]) -> bool {
+    let is_plain = |user: User| {
+        !user.name.is_empty()
+            && user.extra.is_empty()
+            && !has_reserved_name(caller, &user.name, &user.groups)
+    };
+    match key {
+        SCOPES | CLUSTER_NAME => true,
+        WARRANT => values.iter().all(|text| parse_warrant(text).is_some_and(is_plain)),
+        _ => false,
+    }
 }
 
 /// Returns whether one of kcp's extras only grants what a plain impersonation in the request's
@@ -265,11 +211,6 @@ fn is_confined(key: &str, values: &[String], scope: Option<&ClusterScope>) -> bo
         WARRANT => values.iter().all(|text| parse_warrant(text).is_some_and(is_ordinary)),
         _ => false,
     }
-}
-
-/// kcp grants RBAC permissions to its `apis.kcp.io:` binding identities, so they are reserved too.
-fn is_reserved_name(name: &str) -> bool {
-    name.starts_with("system:") || name.starts_with(DERIVED_USER_PREFIX)
 }
 
 pub fn parse_impersonation(headers: &HeaderMap) -> Result<Option<ImpersonationRequest>, Status> {
@@ -307,7 +248,7 @@ pub fn parse_impersonation(headers: &HeaderMap) -> Result<Option<ImpersonationRe
 }
 
 /// Percent-decodes the key of an extra. Returns it unchanged if the encoding is invalid.
-fn decode_key(encoded: &str) -> String {
+pub fn decode_key(encoded: &str) -> String {
     // Later checks assume lowercase keys, so escapes must not smuggle in uppercase letters.
     fp_base::url::percent_decode(encoded)
         .map_or_else(|| encoded.to_owned(), |key| key.to_ascii_lowercase())
