@@ -4,10 +4,12 @@
 //! one. The client does not retry or watch. Callers define their own types for the fields they
 //! need.
 
+use std::cell::RefCell;
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use fp_base::ClusterPath;
 use rustls::crypto::CryptoProvider;
@@ -23,7 +25,9 @@ use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 use ureq::{Agent, Body};
 
-use crate::connect::{ClientPem, Connection, Trust};
+use crate::connect::{Connection, Trust};
+use crate::credential::{ClientPem, Credential};
+use crate::exec;
 
 /// The maximum size of a response body. Even a long list of workspaces is far smaller.
 const BODY_BYTES_MAX: u64 = 256 << 20;
@@ -41,6 +45,8 @@ pub enum Error {
     Transport { verb: &'static str, url: String, reason: String },
     #[error("{verb} {url:?}: cannot decode the response: {source}")]
     Decode { verb: &'static str, url: String, source: serde_json::Error },
+    #[error("{verb} {url:?}: getting credentials: {source}")]
+    Plugin { verb: &'static str, url: String, source: exec::Error },
     #[error("server URL {0:?} is not valid")]
     Server(String),
     #[error("unable to load {what}: {reason}")]
@@ -71,14 +77,25 @@ pub struct Resource(pub &'static str, pub &'static str, pub &'static str);
 
 /// A client for all workspaces of one server.
 pub struct Client {
-    agent: Agent,
+    connection: Connection,
+    resolver: HostResolver,
+    /// `None` if the exec credential plugin must run before the next request.
+    session: RefCell<Option<Rc<Session>>>,
     /// The scheme, host and port for request URLs. If a TLS server name is set, it replaces the
     /// host.
     origin: String,
     host_header: Option<String>,
     /// The scheme, host and port from the kubeconfig, for error messages.
     display_origin: String,
-    headers: Vec<(String, String)>,
+}
+
+/// The credentials in use. The agent holds the client certificate and the open connections, so a
+/// new certificate never reuses a connection that the old one authenticated.
+struct Session {
+    agent: Agent,
+    /// The token from the exec credential plugin.
+    token: Option<String>,
+    expires_at: Option<SystemTime>,
 }
 
 impl Client {
@@ -89,31 +106,22 @@ impl Client {
             return Err(bad_server());
         };
         let port = authority.port_u16().unwrap_or(if scheme == "https" { 443 } else { 80 });
-        let mut config = Agent::config_builder()
-            .http_status_as_error(false)
-            .max_redirects(0)
-            .max_redirects_will_error(false)
-            .timeout_connect(Some(CONNECT_TIMEOUT))
-            .timeout_global(Some(REQUEST_TIMEOUT))
-            .user_agent("kubectl-ws/ferroplane");
-        if is_loopback(authority.host()) || connection.tls_server_name.is_some() {
-            config = config.proxy(None);
-        }
-        if scheme == "https" {
-            config = config.tls_config(tls_config(connection)?);
-        }
         let (host, host_header) = match &connection.tls_server_name {
             Some(name) => (name.as_str(), Some(authority.as_str().to_owned())),
             None => (authority.host(), None),
         };
         let resolver =
             HostResolver { host: authority.host().trim_matches(['[', ']']).to_owned(), port };
+        // Report invalid TLS settings before a plugin asks the user to log in.
+        let agent = new_agent(connection, connection.client_certificate.as_ref(), &resolver)?;
+        let session = Session { agent, token: None, expires_at: None };
         Ok(Self {
-            agent: Agent::with_parts(config.build(), DefaultConnector::default(), resolver),
+            connection: connection.clone(),
+            resolver,
+            session: RefCell::new(connection.plugin.is_none().then(|| Rc::new(session))),
             origin: format!("{scheme}://{host}:{port}"),
             host_header,
             display_origin: format!("{scheme}://{}:{port}", authority.host()),
-            headers: connection.headers.clone(),
         })
     }
 
@@ -188,9 +196,15 @@ impl Client {
             url: display_url(),
             reason: self.transport_reason(&error),
         };
-        let mut response =
-            self.send(verb, &format!("{}{path}", self.origin), body).map_err(transport)?;
+        let session = self.session(|source| Error::Plugin { verb, url: display_url(), source })?;
+        let mut response = self
+            .send(&session, verb, &format!("{}{path}", self.origin), body)
+            .map_err(transport)?;
         let code = response.status();
+        if code == StatusCode::UNAUTHORIZED && self.connection.plugin.is_some() {
+            // As in client-go, this request fails, and the next one uses new credentials.
+            self.session.take();
+        }
         let body = response.body_mut().with_config().limit(BODY_BYTES_MAX).read_to_vec();
         let body = body.map_err(transport)?;
         if code.is_success() {
@@ -203,22 +217,40 @@ impl Client {
         Err(status_error(verb, code, &body, requested))
     }
 
+    /// Returns the current credentials. If they are missing or expired, runs the plugin first.
+    fn session(&self, plugin_error: impl Fn(exec::Error) -> Error) -> Result<Rc<Session>, Error> {
+        let is_valid =
+            |session: &Rc<Session>| session.expires_at.is_none_or(|at| SystemTime::now() < at);
+        if let Some(session) = self.session.borrow().clone().filter(is_valid) {
+            return Ok(session);
+        }
+        let plugin = self.connection.plugin.as_ref().expect("only a plugin's credentials expire");
+        let Credential { token, certificate, expires_at } = plugin.run().map_err(plugin_error)?;
+        let agent = new_agent(&self.connection, certificate.as_ref(), &self.resolver)?;
+        let session = Rc::new(Session { agent, token, expires_at });
+        self.session.replace(Some(session.clone()));
+        Ok(session)
+    }
+
     fn send(
         &self,
+        session: &Session,
         verb: &str,
         url: &str,
         body: Option<String>,
     ) -> Result<Response<Body>, ureq::Error> {
         let host = self.host_header.iter().map(|host| ("Host".to_owned(), host.clone()));
-        let headers = self.headers.iter().cloned().chain(host);
+        let token =
+            session.token.iter().map(|t| ("Authorization".to_owned(), format!("Bearer {t}")));
+        let headers = self.connection.headers.iter().cloned().chain(host).chain(token);
         let request = Request::builder().method(verb.to_uppercase().as_str()).uri(url);
         let request = request.header(header::ACCEPT, "application/json");
         let request = headers.fold(request, |r, (k, v)| r.header(k, v));
         match body {
-            None => self.agent.run(request.body(())?),
-            Some(body) => {
-                self.agent.run(request.header(header::CONTENT_TYPE, "application/json").body(body)?)
-            }
+            None => session.agent.run(request.body(())?),
+            Some(body) => session
+                .agent
+                .run(request.header(header::CONTENT_TYPE, "application/json").body(body)?),
         }
     }
 
@@ -232,6 +264,27 @@ impl Client {
             other => other.to_string(),
         }
     }
+}
+
+fn new_agent(
+    connection: &Connection,
+    certificate: Option<&ClientPem>,
+    resolver: &HostResolver,
+) -> Result<Agent, Error> {
+    let mut config = Agent::config_builder()
+        .http_status_as_error(false)
+        .max_redirects(0)
+        .max_redirects_will_error(false)
+        .timeout_connect(Some(CONNECT_TIMEOUT))
+        .timeout_global(Some(REQUEST_TIMEOUT))
+        .user_agent("kubectl-ws/ferroplane");
+    if is_loopback(&resolver.host) || connection.tls_server_name.is_some() {
+        config = config.proxy(None);
+    }
+    if connection.server.to_ascii_lowercase().starts_with("https://") {
+        config = config.tls_config(tls_config(&connection.trust, certificate)?);
+    }
+    Ok(Agent::with_parts(config.build(), DefaultConnector::default(), resolver.clone()))
 }
 
 fn cluster_path(cluster: &ClusterPath, path: &str) -> String {
@@ -249,7 +302,6 @@ fn resource_path(
 }
 
 fn is_loopback(host: &str) -> bool {
-    let host = host.trim_matches(['[', ']']);
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
@@ -287,7 +339,7 @@ fn status_error(
 }
 
 /// Always resolves the host from the kubeconfig, even if the URL contains the TLS server name.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct HostResolver {
     host: String,
     port: u16,
@@ -311,10 +363,10 @@ impl Resolver for HostResolver {
     }
 }
 
-fn tls_config(connection: &Connection) -> Result<TlsConfig, Error> {
+fn tls_config(trust: &Trust, client: Option<&ClientPem>) -> Result<TlsConfig, Error> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = TlsConfig::builder().unversioned_rustls_crypto_provider(provider.clone());
-    let builder = match &connection.trust {
+    let builder = match trust {
         Trust::Insecure => builder.disable_verification(true),
         Trust::Authority(pem) => {
             builder.root_certs(RootCerts::new_with_certs(&parse_ca_certs(pem)?))
@@ -327,7 +379,6 @@ fn tls_config(connection: &Connection) -> Result<TlsConfig, Error> {
             builder.root_certs(RootCerts::new_with_certs(&found))
         }
     };
-    let client = connection.client_certificate.as_ref();
     Ok(builder.client_cert(client.map(|pem| client_cert(pem, &provider)).transpose()?).build())
 }
 
@@ -344,12 +395,14 @@ fn parse_ca_certs(pem: &[u8]) -> Result<Vec<Certificate<'static>>, Error> {
 fn client_cert(pem: &ClientPem, provider: &CryptoProvider) -> Result<ClientCert, Error> {
     let fail = |reason: String| Error::Credentials { what: "client certificate", reason };
     let certificates = CertificateDer::pem_slice_iter(&pem.chain).collect::<Result<Vec<_>, _>>();
-    let certificates = certificates.map_err(|e| fail(e.to_string()))?;
-    let key_der = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|e| fail(e.to_string()))?;
+    // The PEM parser's errors quote the input, which may contain the key.
+    let invalid = |part: &str| fail(format!("the {part} is not valid PEM"));
+    let certificates = certificates.map_err(|_| invalid("certificate"))?;
+    let key_der = PrivateKeyDer::from_pem_slice(&pem.key).map_err(|_| invalid("key"))?;
     // Check that the key matches the certificate, because ureq panics if it doesn't.
     CertifiedKey::from_der(certificates.clone(), key_der, provider)
         .map_err(|e| fail(e.to_string()))?;
-    let key = PrivateKey::from_pem(&pem.key).map_err(|e| fail(e.to_string()))?;
+    let key = PrivateKey::from_pem(&pem.key).map_err(|_| invalid("key"))?;
     let chain: Vec<_> = certificates.iter().map(|c| Certificate::from_der(c).to_owned()).collect();
     if chain.is_empty() {
         return Err(fail("no certificate in the PEM data".to_owned()));

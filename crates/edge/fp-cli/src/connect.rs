@@ -1,7 +1,7 @@
 //! Resolves the server address, TLS settings and credentials from the kubeconfig and flags.
 //!
-//! Unsupported settings (exec and auth-provider plugins, proxies) are never ignored. They cause an
-//! error before any request is sent. The rules follow client-go's `tools/clientcmd`
+//! Unsupported settings (auth-provider plugins and proxies) are never ignored. They cause an error
+//! before any request is sent. The rules follow client-go's `tools/clientcmd`
 //! (`client_config.go`, `validation.go`).
 
 use std::fs;
@@ -10,13 +10,15 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use crate::credential::ClientPem;
+use crate::exec::Plugin;
 use crate::flags::Flags;
 use crate::kubeconfig::{ConfigEntry, Kubeconfig, Section};
 
 /// Everything needed to talk to a server.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Connection {
     /// The server URL from the kubeconfig, including the scheme.
     pub server: String,
@@ -26,17 +28,12 @@ pub struct Connection {
     pub client_certificate: Option<ClientPem>,
     /// The `Authorization` and `Impersonate-*` headers.
     pub headers: Vec<(String, String)>,
-}
-
-/// A client's certificate chain and its key, in PEM.
-#[derive(Debug)]
-pub struct ClientPem {
-    pub chain: Vec<u8>,
-    pub key: Vec<u8>,
+    /// The exec credential plugin. It is only set if there are no other credentials.
+    pub plugin: Option<Plugin>,
 }
 
 /// How the server's certificate is checked.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trust {
     /// Verify it against the system's CAs.
     System,
@@ -109,6 +106,9 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
         problems.push(format!("context was not found for specified context: {context_name}"));
     }
     check_user(&user_name, &user, flags, &mut problems);
+    let plugin = user.section("exec").and_then(|exec| {
+        Plugin::from_config(&user_name, &exec).map_err(|found| problems.extend(found)).ok()
+    });
     if server.is_empty() {
         let is_only_problem = problems.is_empty();
         problems.push(match cluster.fields.is_empty() {
@@ -134,12 +134,39 @@ pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> 
     let client_certificate = client_certificate(&user_name, &user)?;
     let server = with_scheme(&server, trust != Trust::System || client_certificate.is_some());
     // Like client-go, only send credentials over TLS.
-    let headers = if server.starts_with("https://") {
-        identity_headers(&user_name, &user, flags)?
-    } else {
-        vec![]
-    };
-    Ok(Connection { server, trust, tls_server_name, client_certificate, headers })
+    let is_tls = server.starts_with("https://");
+    let headers = if is_tls { identity_headers(&user_name, &user, flags)? } else { vec![] };
+    let has_credentials =
+        client_certificate.is_some() || headers.iter().any(|(name, _)| name == "Authorization");
+    let plugin = plugin.filter(|_| is_tls && !has_credentials).map(|plugin| {
+        plugin.with_cluster(cluster_info(&cluster, &server, &trust, tls_server_name.as_deref()))
+    });
+    Ok(Connection { server, trust, tls_server_name, client_certificate, headers, plugin })
+}
+
+/// Describes the cluster to an exec credential plugin (client-go: `rest/exec.go`).
+fn cluster_info(
+    cluster: &ConfigEntry,
+    server: &str,
+    trust: &Trust,
+    tls_server_name: Option<&str>,
+) -> Value {
+    let mut extensions =
+        cluster.fields.get("extensions").and_then(Value::as_array).into_iter().flatten();
+    let config = extensions.find(|item| item["name"] == "client.authentication.k8s.io/exec");
+    let mut info = json!({ "server": server, "config": config.map(|item| &item["extension"]) });
+    if let Some(name) = tls_server_name {
+        info["tls-server-name"] = name.into();
+    }
+    match trust {
+        Trust::System => {}
+        Trust::Authority(pem) => info["certificate-authority-data"] = STANDARD.encode(pem).into(),
+        Trust::Insecure => info["insecure-skip-tls-verify"] = true.into(),
+    }
+    if cluster.is_enabled("disable-compression") {
+        info["disable-compression"] = true.into();
+    }
+    info
 }
 
 fn empty_entry() -> ConfigEntry {
@@ -246,12 +273,6 @@ fn identity_headers(
     user: &ConfigEntry,
     flags: &Flags,
 ) -> Result<Vec<(String, String)>, Error> {
-    if let Some(exec) = user.fields.get("exec").filter(|e| !e.is_null()) {
-        let command = exec.get("command").and_then(Value::as_str).unwrap_or_default();
-        return Err(Error::Unavailable {
-            what: format!("exec credential plugin {command:?} of user {name:?}"),
-        });
-    }
     if let Some(provider) = user.fields.get("auth-provider").filter(|p| !p.is_null()) {
         let provider = provider.get("name").and_then(Value::as_str).unwrap_or_default();
         return Err(Error::Unavailable {

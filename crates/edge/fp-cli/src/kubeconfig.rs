@@ -84,12 +84,21 @@ impl ConfigEntry {
         (!text.is_empty()).then(|| self.dir().join(text))
     }
 
-    fn dir(&self) -> &Path {
+    /// Returns a nested mapping as an entry from the same file.
+    pub fn section(&self, field: &str) -> Option<Self> {
+        let value = self.fields.get(field).filter(|value| !value.is_null())?;
+        let fields = value.as_object().cloned().unwrap_or_default();
+        Some(Self { fields, origin: self.origin.clone() })
+    }
+
+    /// Returns the directory that relative paths start from.
+    pub fn dir(&self) -> &Path {
         self.origin.parent().unwrap_or(Path::new(""))
     }
 }
 
-fn scalar_text(value: Option<&Value>) -> String {
+/// Converts a string, number or boolean to a string. Returns an empty string for other values.
+pub fn scalar_text(value: Option<&Value>) -> String {
     match value {
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) => number.to_string(),

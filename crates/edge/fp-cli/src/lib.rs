@@ -2,8 +2,8 @@
 //! name that the binary is invoked with selects the plugin.
 //!
 //! A plugin parses the command line (`flags`), loads the kubeconfig (`kubeconfig`, `connect`),
-//! queries the server (`client`) and edits the kubeconfig. Output and exit codes match the Go
-//! plugins, except as listed in `docs/guide/kubectl.md`.
+//! logs in if necessary (`exec`), queries the server (`client`) and edits the kubeconfig. Output
+//! and exit codes match the Go plugins, except as listed in `docs/guide/kubectl.md`.
 //!
 //! This crate does not depend on the server crates. It only talks to the server over HTTP.
 
@@ -17,8 +17,10 @@ mod commands;
 mod connect;
 mod context;
 mod create;
+mod credential;
 mod decision;
 mod enter;
+mod exec;
 mod flags;
 mod help;
 mod kubeconfig;

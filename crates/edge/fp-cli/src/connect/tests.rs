@@ -135,9 +135,9 @@ fn rejects_invalid_settings() {
     );
     check(
         "--user exec",
-        expect![[
-            r#"Error: exec credential plugin "login" of user "exec" is not available in this version"#
-        ]],
+        expect![
+            "Error: invalid configuration: [apiVersion must be specified for exec to use exec authentication plugin, interactiveMode must be specified for exec to use exec authentication plugin]"
+        ],
     );
     check(
         "--user provider",
