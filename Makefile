@@ -10,7 +10,7 @@ ARGS ?= --bind-address=127.0.0.1
 # Uses the same features as the unit tests, so that Cargo does not rebuild most crates.
 IT := --workspace --test it
 
-.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege scale fairness providers writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
+.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege isolation-matrix scale auth-load fairness providers writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
 
 ## run: build and start the server, with its files in .kcp; ARGS holds the flags for `ferroplane start`
 run: build
@@ -63,10 +63,21 @@ siege: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) SIEGE_SECS=600 \
 	  $(CARGO) test --locked $(IT) siege -- --nocapture
 
+## isolation-matrix: send every identity to every endpoint, and try all spoofed headers and impersonations
+isolation-matrix: need tools build
+	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) FULL_MATRIX=1 \
+	  $(CARGO) test --locked $(IT) isolation::matrix -- --nocapture --test-threads=1
+
 ## scale: measure memory use during and after full-size floods, and startup and deletion with 20,000 workspaces
 scale: need tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT) isolation::scale -- --ignored --nocapture --test-threads=1
+
+## auth-load: measure the CPU of a GET with each kind of token, the memory for a million tokens, and RBAC with 10,000 bindings
+auth-load: need tools build
+	$(CARGO) test --locked --release --package fp-auth --lib -- --ignored --nocapture
+	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
+	  $(CARGO) test --locked $(IT) auth::load -- --ignored --nocapture --test-threads=1
 
 ## fairness: measure the latency of 50 quiet tenants while another tenant floods the server
 fairness: need-go build
@@ -159,6 +170,8 @@ tools: need-go need-caddy need-promtool etcd
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm3 helm.sh/helm/v3/cmd/helm
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm4 helm.sh/helm/v4/cmd/helm
 	cd tests/tools/applyoracle && $(GO) build -o $(TOOLS)/applyoracle .
+	cd tests/tools/issuer && $(GO) build -o $(TOOLS)/issuer .
+	cd tests/tools/kubelogin && $(GO) build -o $(TOOLS)/kubectl-oidc_login github.com/int128/kubelogin
 
 # Builds the plain HTTP clients for `make rolls`. One of them needs Node.js.
 writers: need-go
