@@ -146,3 +146,27 @@ tests:
           - exp_labels: {severity: warning, job: ferroplane}
             exp_annotations:
               summary: Some stored objects cannot be decoded. Their keys are in the log.
+  - interval: 1m
+    input_series:
+      - series: 'ferroplane_oidc_issuer_up{job="ferroplane"}'
+        values: '1x30 0x30'
+    alert_rule_test:
+      - {alertname: FerroplaneIssuerDown, eval_time: 29m, exp_alerts: []}
+      - alertname: FerroplaneIssuerDown
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ferroplane}
+            exp_annotations:
+              summary: The server cannot fetch the keys of an OIDC issuer. See /readyz/oidc-issuers.
+  - interval: 1m
+    input_series:
+      - series: 'ferroplane_authentication_files_applied{job="ferroplane"}'
+        values: '1x30 0x30'
+    alert_rule_test:
+      - {alertname: FerroplaneAuthenticationFilesInvalid, eval_time: 29m, exp_alerts: []}
+      - alertname: FerroplaneAuthenticationFilesInvalid
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ferroplane}
+            exp_annotations:
+              summary: A reload has failed, so the server would not start again. See /readyz/authentication-files.

@@ -81,3 +81,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Some stored objects cannot be decoded. Their keys are in the log.
+      - alert: FerroplaneIssuerDown
+        expr: |
+          ferroplane_oidc_issuer_up{job="ferroplane"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The server cannot fetch the keys of an OIDC issuer. See /readyz/oidc-issuers.
+      - alert: FerroplaneAuthenticationFilesInvalid
+        expr: |
+          ferroplane_authentication_files_applied{job="ferroplane"} == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A reload has failed, so the server would not start again. See /readyz/authentication-files.

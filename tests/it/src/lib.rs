@@ -1,6 +1,10 @@
 //! The integration test harness. It runs the real binary on a free port and drives it with kubectl
 //! or plain HTTP requests.
 
+pub mod authority;
+pub mod h2;
+pub mod https;
+pub mod issuer;
 pub mod raw;
 pub mod receiver;
 

@@ -10,6 +10,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, ClientConnection, DigitallySignedStruct, SignatureScheme, StreamOwned};
 
+use crate::authority::ClientCertificate;
 use crate::{Response, Server, TIMEOUT};
 
 /// A TLS connection to the server.
@@ -22,11 +23,21 @@ pub struct RawConnection {
 impl Server {
     /// Opens a connection with the given ALPN protocol, `http/1.1` or `h2`.
     pub fn connect(&self, protocol: &str) -> RawConnection {
+        self.connect_as(protocol, None)
+    }
+
+    /// Like [`Server::connect`], with an optional client certificate.
+    pub fn connect_as(&self, protocol: &str, client: Option<&ClientCertificate>) -> RawConnection {
         crate::install_crypto();
-        let mut config = ClientConfig::builder()
+        let builder = ClientConfig::builder()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate))
-            .with_no_client_auth();
+            .with_custom_certificate_verifier(Arc::new(AnyCertificate));
+        let mut config = match client {
+            Some(ClientCertificate { der, key }) => {
+                builder.with_client_auth_cert(vec![der.clone()], key.clone_key()).expect("a key")
+            }
+            None => builder.with_no_client_auth(),
+        };
         config.alpn_protocols = vec![protocol.as_bytes().to_vec()];
         let address = self.url.trim_start_matches("https://");
         let tcp = TcpStream::connect(address).expect("connect to the server");

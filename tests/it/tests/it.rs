@@ -3,6 +3,7 @@
 
 mod it {
     mod audit;
+    mod auth;
     mod backup;
     mod bad_input;
     mod bindings;
@@ -22,6 +23,7 @@ mod it {
     mod helm;
     mod isolation;
     mod leader;
+    mod login_guide;
     mod manifest;
     mod objects;
     mod observability;

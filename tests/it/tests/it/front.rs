@@ -23,7 +23,7 @@ impl Front {
             .arg("front")
             .arg(format!("--state-directory={}", state_dir.display()))
             .args(["--listen-address=127.0.0.1:0", "--drain-timeout=1s", "--fail-over"])
-            .arg("--connections=200")
+            .arg("--connections=250")
             .stdin(Stdio::null())
             .stderr(Stdio::null())
             .spawn()

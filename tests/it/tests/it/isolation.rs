@@ -7,6 +7,7 @@ mod costly;
 mod fairness;
 mod floods;
 mod lifecycle;
+mod matrix;
 mod owners;
 mod providers;
 mod requests;

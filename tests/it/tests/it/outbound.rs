@@ -1,4 +1,4 @@
-//! Tests that the server only calls user-defined webhooks in allowed networks.
+//! Tests that the server only calls webhooks and OIDC issuers in allowed networks.
 //!
 //! The test re-executes itself in a network namespace that owns the target addresses, so no traffic
 //! leaves the machine.
@@ -8,7 +8,8 @@ use std::net::{IpAddr, TcpListener};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use it::Server;
+use it::issuer::{encode, now_secs};
+use it::{Files, Server};
 use serde_json::{Value, json};
 
 /// The environment variable that marks the re-executed process.
@@ -26,7 +27,7 @@ const CRDS: &str = "/clusters/root/apis/apiextensions.k8s.io/v1/customresourcede
 const LAMPS: &str = "/clusters/root/apis/example.com";
 
 #[test]
-fn webhooks_in_internal_networks_are_not_called() {
+fn internal_networks_are_not_called() {
     if std::env::var_os(IN_NAMESPACE_VAR).is_some() {
         return run_in_namespace();
     }
@@ -51,7 +52,7 @@ fn webhooks_in_internal_networks_are_not_called() {
     let output = unshare()
         .args(["sh", "-c", &script])
         .arg(test)
-        .args(["--exact", "it::outbound::webhooks_in_internal_networks_are_not_called"])
+        .args(["--exact", "it::outbound::internal_networks_are_not_called"])
         .env(IN_NAMESPACE_VAR, "1")
         .output()
         .expect("run the test again");
@@ -102,6 +103,32 @@ fn run_in_namespace() {
         // `localhost` may resolve to either loopback address.
         called.dedup();
         assert_eq!(called, want, "{flags:?}: {}", server.log());
+    }
+    log_in_with_issuers(port, &["169.254.169.254", "[fe80::1]", "10.1.2.3"]);
+    let mut called = called.lock().expect("lock the call list").clone();
+    called.dedup();
+    assert_eq!(called, [IpAddr::from([10, 1, 2, 3])], "only the operator's private issuer");
+}
+
+/// Starts a server whose operator has configured an issuer on each host, and sends a token of each.
+fn log_in_with_issuers(port: u16, hosts: &[&str]) {
+    let urls: Vec<String> = hosts.iter().map(|host| format!("https://{host}:{port}")).collect();
+    let mappings = json!({"username": {"claim": "sub", "prefix": ""}});
+    let issuer =
+        |url| json!({"issuer": {"url": url, "audiences": ["a"]}, "claimMappings": mappings});
+    let config = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "AuthenticationConfiguration",
+        "jwt": urls.iter().map(issuer).collect::<Vec<_>>(),
+    });
+    let files = Files::default();
+    let flag = format!("--authentication-config={}", files.write("config", &config.to_string()));
+    let server = Server::start_with(&[&flag]);
+    for url in urls {
+        let claims = json!({"iss": url, "aud": "a", "sub": "ann", "exp": now_secs() + 600});
+        let token = encode(&json!({"alg": "RS256"}), &claims, |_| vec![0]);
+        let request = it::agent().get(format!("{}/version", server.url));
+        let response = request.header("Authorization", format!("Bearer {token}")).call();
+        assert_eq!(response.expect("a response").status(), 401);
     }
 }
 

@@ -4,6 +4,6 @@ mod bindings;
 mod claims;
 mod controller;
 mod exported;
-mod fixture;
+pub(super) mod fixture;
 mod identities;
 mod revocation;

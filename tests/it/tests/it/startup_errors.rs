@@ -66,7 +66,7 @@ fn used_root() -> (tempfile::TempDir, PathBuf) {
 fn invalid_flags() {
     for (args, want) in [
         (vec!["--etcd-servers=mysql://x"], "mysql is not supported"),
-        (vec!["--oidc-issuer-url=https://x"], "--oidc-issuer-url is not available"),
+        (vec!["--cache-kubeconfig=x"], "--cache-kubeconfig is not available"),
         (vec!["--root-directory="], "use sqlite://<file>"),
         (vec!["--root-directory=/proc/nowhere"], "choose a writable directory"),
     ] {

@@ -32,8 +32,12 @@ fn every_alert_fires() {
 #[test]
 fn the_server_has_every_metric_that_is_queried() {
     let files = Files::default();
-    let server =
-        Server::start_with(&[&policy_flag(&files, "{level: Metadata}"), "--audit-log-path=-"]);
+    let server = Server::start_with(&[
+        &policy_flag(&files, "{level: Metadata}"),
+        "--audit-log-path=-",
+        "--oidc-issuer-url=https://127.0.0.1:1",
+        "--oidc-client-id=test",
+    ]);
     server.admin("GET", "/clusters/root/api/v1/namespaces?watch=1&timeoutSeconds=1", &Value::Null);
     let metrics = server.shard_admin("GET", "/metrics", &Value::Null).text();
     serde_json::from_str::<Value>(&read("dashboard.json")).expect("the dashboard is JSON");

@@ -194,3 +194,23 @@ fn a_provider_can_release_claimed_roles_in_a_deleted_workspace() {
         f.watch_from("*", clusters, &revision).find(|event| event["type"] == "DELETED")
     });
 }
+
+#[test]
+fn claim_on_secrets_does_not_yield_service_account_tokens() {
+    let claims = [claim("secrets"), claim("serviceaccounts")];
+    let f = Fixture::start(json!(claims));
+    let shop = f.consumer("shop", json!([accept(claim("secrets"))]));
+    f.create(
+        &shop,
+        "api/v1/namespaces/default/serviceaccounts",
+        json!({"metadata": {"name": "robot"}}),
+    );
+    let secret = json!({
+        "metadata": {"name": "loot", "annotations": {"kubernetes.io/service-account.name": "robot"}},
+        "type": "kubernetes.io/service-account-token",
+    });
+    let create = || f.provide("POST", &shop, "api/v1/namespaces/default/secrets", secret.clone());
+    assert_forbidden(create(), "a token Secret requires an accepted claim");
+    f.set_claims(&shop, json!(claims.map(accept)));
+    assert_eq!(create().code, 201);
+}

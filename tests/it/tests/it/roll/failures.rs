@@ -259,7 +259,7 @@ fn a_roll_follows_the_standby_after_a_flip_and_after_a_failover() {
     assert_eq!(running(), [true, true, false, false]);
 }
 
-/// In these tests, the front is limited to 200 connections.
+/// In these tests, the front is limited to 250 connections.
 #[test]
 fn anonymous_connections_cannot_lock_out_users() {
     let fixture = Fixture::with_slot(&[]);
@@ -269,6 +269,6 @@ fn anonymous_connections_cannot_lock_out_users() {
         agent.get(&url).call().expect("a response").body_mut().read_to_vec().expect("a body");
         agent
     };
-    let _held: Vec<_> = (0..230).map(hold).collect();
+    let _held: Vec<_> = (0..280).map(hold).collect();
     fixture.create_workspace("after");
 }
