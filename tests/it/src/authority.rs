@@ -9,8 +9,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 pub struct ClientCertificate {
-    pub(crate) der: CertificateDer<'static>,
-    pub(crate) key: PrivateKeyDer<'static>,
+    pub der: CertificateDer<'static>,
+    pub key: PrivateKeyDer<'static>,
 }
 
 impl Authority {

@@ -134,11 +134,10 @@ impl Policy {
 /// Returns the part of a service account or of a workspace's own user that its tenant cannot choose.
 fn vouched_identity(user: &User) -> Option<User> {
     let home = effective::home(user)?;
-    let mut vouched = User::new(&effective::global_name(&user.name, home).unwrap_or_default(), &[]);
-    let is_fixed =
-        |group: &&String| [fp_auth::AUTHENTICATED, "system:serviceaccounts"].contains(&&***group);
-    vouched.groups.extend(user.groups.iter().filter(is_fixed).cloned());
-    Some(vouched)
+    let name = effective::global_name(&user.name, home).unwrap_or_default();
+    let mut groups = vec![fp_auth::AUTHENTICATED, effective::SERVICE_ACCOUNTS];
+    groups.retain(|group| user.in_group(group));
+    Some(User::new(&name, &groups))
 }
 
 impl Rule {

@@ -26,6 +26,8 @@ const IDENTITIES_MAX: usize = 64;
 
 /// The prefix of a service account's name in its own cluster.
 pub const SERVICE_ACCOUNT: &str = "system:serviceaccount:";
+/// The group of all service accounts.
+pub const SERVICE_ACCOUNTS: &str = "system:serviceaccounts";
 
 #[derive(serde::Deserialize, serde::Serialize, Default)]
 #[serde(default)]
@@ -52,6 +54,11 @@ fn extra<'a>(user: &'a User, key: &str) -> &'a [String] {
 
 pub fn is_service_account(user: &User) -> bool {
     user.name.starts_with(SERVICE_ACCOUNT)
+}
+
+/// Returns the groups of a service account in `namespace`.
+pub fn service_account_groups(namespace: &str) -> Vec<String> {
+    vec![SERVICE_ACCOUNTS.into(), format!("{SERVICE_ACCOUNTS}:{namespace}")]
 }
 
 /// Returns the cluster that a service account belongs to, or whose issuer has logged a user in.

@@ -87,7 +87,7 @@ impl Authentication {
         }
     }
 
-    /// Returns `None` if there is no certificate, or if a proxy forwards an anonymous request.
+    /// Returns `None` if the client sent no certificate, or if a proxy forwards an anonymous request.
     fn by_certificate(
         &self,
         headers: &HeaderMap,

@@ -10,7 +10,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fp_auth::effective::{CLUSTER_NAME, SCOPES, SERVICE_ACCOUNT, WARRANT, parse_warrant};
+use fp_auth::effective::{
+    CLUSTER_NAME, SCOPES, SERVICE_ACCOUNT, WARRANT, parse_warrant, service_account_groups,
+};
 use fp_auth::{AUTHENTICATED, Attributes, Authorizer, UNAUTHENTICATED, User, is_reserved_name};
 use fp_base::ClusterScope;
 use fp_base::well_known::{ADMIN_GROUP, DOMAIN};
@@ -81,17 +83,8 @@ pub async fn impersonate(
     if !requested.uid.is_empty() {
         check("authentication.k8s.io", "v1", "uids", "", "", requested.uid.as_str()).await?;
     }
-    let implied = account_groups(account);
+    let implied = account.map_or_else(Vec::new, |(namespace, _)| service_account_groups(namespace));
     Ok(Arc::new(build_impersonated_user(requested, implied, &caller, scope)))
-}
-
-fn account_groups(account: Option<(&str, &str)>) -> Vec<String> {
-    match account {
-        Some((namespace, _)) => {
-            vec!["system:serviceaccounts".into(), format!("system:serviceaccounts:{namespace}")]
-        }
-        None => Vec::new(),
-    }
 }
 
 /// Builds the impersonated user. `implied` holds a service account's groups, which are used if the

@@ -28,7 +28,7 @@ pub struct Connection {
     pub client_certificate: Option<ClientPem>,
     /// The `Authorization` and `Impersonate-*` headers.
     pub headers: Vec<(String, String)>,
-    /// The exec credential plugin. It is only set if there are no other credentials.
+    /// The exec credential plugin, unless the user has other credentials.
     pub plugin: Option<Plugin>,
 }
 

@@ -106,7 +106,7 @@ impl Plugin {
         Self { cluster: self.cluster.and(Some(cluster)), ..self }
     }
 
-    /// Runs the plugin. There is no timeout, because the plugin may wait for a person to log in.
+    /// Runs the plugin without a timeout, because it may wait for a person to log in.
     pub fn run(&self) -> Result<Credential, Error> {
         // While `kubectl ws -i` has the terminal in raw mode, a prompt could not be answered.
         let is_raw = crossterm::terminal::is_raw_mode_enabled().unwrap_or(false);

@@ -12,7 +12,7 @@ use super::expression::{Compiler, Evaluator};
 use super::mapping::Mapping;
 use crate::jwt::Jwt;
 
-/// How far the issuer's clock may be ahead of ours, as in Kubernetes.
+/// The allowed clock skew between the issuer and this server, as in Kubernetes.
 const CLOCK_SKEW_SECS: i64 = 300;
 const AUDIENCES_SHOWN_MAX: usize = 8;
 

@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::jwt::Claims;
 
 pub const LEGACY_ISSUER: &str = "kubernetes/serviceaccount";
-/// How far the clock of the server that issued a token may be ahead of ours.
+/// The allowed clock skew between the server that issued a token and this one.
 const CLOCK_SKEW_SECS: i64 = 60;
 const MALFORMED: &str = "the service account token lacks a required claim";
 
@@ -69,9 +69,9 @@ pub struct BoundToken<'a> {
 
 impl Account {
     pub fn user(&self) -> User {
-        let in_namespace = format!("system:serviceaccounts:{}", self.key.namespace);
-        let groups = ["system:serviceaccounts", &in_namespace];
-        let mut user = User { uid: self.uid.clone(), ..User::new(&self.user_name(), &groups) };
+        let groups = effective::service_account_groups(&self.key.namespace);
+        let mut user =
+            User { name: self.user_name(), uid: self.uid.clone(), groups, ..User::default() };
         effective::confine(&mut user, &self.key.cluster);
         user.authenticated()
     }
@@ -136,7 +136,7 @@ impl Subject {
 
     fn read_bound(claims: &Claims) -> Option<Self> {
         let claims = PrivateClaims::deserialize(claims.0.get("kubernetes.io")?).ok()?;
-        // There are no pods or nodes, so a token that is bound to one can never be valid.
+        // Workspaces have no pods or nodes, so we reject tokens that are bound to them.
         if claims.pod.is_some() || claims.node.is_some() {
             return None;
         }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a token is only valid while its key, its cluster, its account and its Secret exist.
 //! Every request checks that against the informer, so a deletion takes effect as soon as this server
-//! has seen it. Unlike in Kubernetes, there is no grace period for objects that are being deleted.
+//! has seen it. Kubernetes allows a grace period after a deletion starts, but we do not.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,31 +1,20 @@
 //! Tests authentication by client certificates and by the headers of a trusted proxy.
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use it::authority::Authority;
 use ureq::tls::{Certificate, ClientCert, PrivateKey, TlsConfig};
 
 use super::*;
 
-type Ca = CertifiedIssuer<'static, KeyPair>;
-
-fn params(name: &str) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params
-}
-
-fn new_ca(name: &str) -> Ca {
-    let mut params = params(name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    Ca::self_signed(params, KeyPair::generate().expect("generate a key")).expect("create a CA")
-}
-
 /// Returns the caller's identity, or the status code.
-fn whoami(server: &Server, ca: &Ca, name: &str, headers: &[(&str, &str)]) -> Value {
-    let key = KeyPair::generate().expect("generate a key");
-    let certificate = params(name).signed_by(&key, ca).expect("sign a certificate");
+fn whoami(server: &Server, ca: &Authority, name: &str, headers: &[(&str, &str)]) -> Value {
+    let issued = ca.issue(name, None);
+    let key = STANDARD.encode(issued.key.secret_der());
+    let key = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
     let identity = ClientCert::new_with_certs(
-        &[Certificate::from_der(certificate.der()).to_owned()],
-        PrivateKey::from_pem(key.serialize_pem().as_bytes()).expect("a key"),
+        &[Certificate::from_der(&issued.der).to_owned()],
+        PrivateKey::from_pem(key.as_bytes()).expect("a key"),
     );
     let tls = TlsConfig::builder().disable_verification(true).client_cert(Some(identity)).build();
     let agent: ureq::Agent =
@@ -42,7 +31,8 @@ fn whoami(server: &Server, ca: &Ca, name: &str, headers: &[(&str, &str)]) -> Val
 
 #[test]
 fn only_the_proxy_may_send_identity_headers() {
-    let (files, proxies, clients) = (Files::default(), new_ca("proxies"), new_ca("clients"));
+    let (files, proxies, clients) =
+        (Files::default(), Authority::new("proxies"), Authority::new("clients"));
     let server = Server::start_with(&[
         &format!("--client-ca-file={}", files.write("clients.crt", &clients.pem())),
         &format!("--requestheader-client-ca-file={}", files.write("proxies.crt", &proxies.pem())),
@@ -67,7 +57,7 @@ fn only_the_proxy_may_send_identity_headers() {
     // Without headers, the request is anonymous.
     assert_eq!(whoami(&server, &proxies, "front", &[]), 403);
     assert_eq!(whoami(&server, &proxies, "other", &headers), 401);
-    assert_eq!(whoami(&server, &new_ca("proxies"), "front", &headers), 401);
+    assert_eq!(whoami(&server, &Authority::new("proxies"), "front", &headers), 401);
     assert_eq!(whoami(&server, &clients, "front", &headers)["username"], "front");
 }
 

@@ -189,7 +189,7 @@ fn counts_for_policies(user: &User, ws: Ws) -> bool {
         || user.warrants.iter().any(|warrant| counts_for_policies(warrant, ws))
 }
 
-/// Returns whether the export reaches a resource in `ws`, whoever the caller is.
+/// Returns whether the export covers a resource in `ws`. This does not depend on the caller.
 fn export_allows(ws: Ws, verb: &str, resource: Resource) -> bool {
     let plural = resource.plural;
     let is_own = plural.starts_with("lamps") || (resource == cell::BINDINGS && is_read(verb));
