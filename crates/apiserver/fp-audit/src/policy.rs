@@ -118,7 +118,8 @@ impl Policy {
         let mut rule = first(request);
         if let Some(user) = vouched_identity(request.user) {
             // A tenant must not escape the log by naming a user like one that is exempt.
-            let rules = first(&Attributes { user: &user, ..*request }).into_iter().chain(rule);
+            // If the levels are equal, the last rule wins, so the chosen name cannot omit stages.
+            let rules = rule.into_iter().chain(first(&Attributes { user: &user, ..*request }));
             rule = rules.max_by_key(|rule| rule.level);
         }
         let rule = rule?;

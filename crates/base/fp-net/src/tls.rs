@@ -305,7 +305,7 @@ impl ClientCertVerifier for KeyPossessionVerifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         match V1Certificate::parse(cert) {
-            Some(cert) => cert.verify_handshake(message, signed, &self.algorithms),
+            Some(cert) => cert.verify_tls12_signature(message, signed, &self.algorithms),
             None => rustls::crypto::verify_tls12_signature(message, cert, signed, &self.algorithms),
         }
     }
@@ -317,7 +317,7 @@ impl ClientCertVerifier for KeyPossessionVerifier {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
         match V1Certificate::parse(cert) {
-            Some(cert) => cert.verify_handshake(message, signed, &self.algorithms),
+            Some(cert) => cert.verify_tls13_signature(message, signed, &self.algorithms),
             None => rustls::crypto::verify_tls13_signature(message, cert, signed, &self.algorithms),
         }
     }

@@ -131,6 +131,14 @@ fn limits_work_on_values_that_double() {
     const EXCEEDED: &str = "operation cancelled: actual cost limit exceeded";
     assert_eq!(run(format!("[l]{}[0].size()", ".map(v, v + v)".repeat(5))), "32000");
     assert_eq!(run(format!("[l]{}[0].size()", ".map(v, v + v)".repeat(24))), EXCEEDED);
+    for seed in ["'aaaaaaaa'", "b'aaaaaaaa'"] {
+        let doubled = format!("[dyn({seed})]{}.size()", ".map(v, dyn(v + v))".repeat(25));
+        assert_eq!(run(doubled), EXCEEDED, "{seed}");
+    }
+    let copies = "l.map(n, 'aaaaaaaaaaaaaaa'.replace('', b)).size() > 0";
+    assert_eq!(run(format!("['{}'].all(b, {copies})", "a".repeat(10_000))), EXCEEDED);
+    let copies = "l.map(n, [0].transformMapEntry(k, v, m)).size() > 0";
+    assert_eq!(run(format!("[l.transformMap(k, v, v)].all(m, {copies})")), EXCEEDED);
     let tree = format!("[dyn(l)]{}", ".map(v, dyn([v, v, v, v]))".repeat(30));
     for test in ["v == v", "v in [v]", "'%s'.format([v]) != ''", "sets.contains([v], [v])"] {
         assert_eq!(run(format!("{tree}.all(v, {test})")), EXCEEDED, "{test}");

@@ -20,8 +20,19 @@ impl<'a> V1Certificate<'a> {
         is_v1.then_some(Self(certificate))
     }
 
-    /// Checks that the peer holds the certificate's private key.
-    pub fn verify_handshake(
+    /// Checks that a TLS 1.3 peer holds the certificate's private key.
+    pub fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        signed: &DigitallySignedStruct,
+        algorithms: &WebPkiSupportedAlgorithms,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let key = self.0.public_key().raw.into();
+        rustls::crypto::verify_tls13_signature_with_raw_key(message, &key, signed, algorithms)
+    }
+
+    /// The same for TLS 1.2, for which rustls has no such function.
+    pub fn verify_tls12_signature(
         &self,
         message: &[u8],
         signed: &DigitallySignedStruct,

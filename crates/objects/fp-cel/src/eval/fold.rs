@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{EvalResult, Evaluator};
+use super::{EvalResult, Evaluator, work};
 use crate::cost::{LIST_CREATE, SELECT_AND_IDENT};
 use crate::error::EvalError;
 use crate::plan::{Fold, FoldInit, FoldStep, Growth, Plan};
@@ -144,6 +144,7 @@ impl<'a> Evaluator<'a> {
                 self.charge(1)?;
                 let mut map = self.take_register(register)?;
                 let Val::Map(more) = entries? else { return Err(EvalError::no_such_overload()) };
+                work::before_merge(self.context.patterns.budget(), &more)?;
                 for key in more.keys() {
                     if let Some(value) = more.find(&key)? {
                         Self::insert(&mut map, &key, &value)?;

@@ -7,14 +7,17 @@
 use fp_go::{Budget, BudgetExhausted};
 use fp_object::{Object, Value};
 
-use crate::value::{List, Map, Val};
+use crate::value::{List, Map, Str, Val};
 
 /// Computed values may be nested this deeply.
 const DEPTH_MAX: usize = 500;
-/// A string within a list or map may be copied. The cost model covers copying any other string.
-const NESTED_BYTES_PER_STEP: usize = 4;
+/// The rate for a new string, and for a string within a list or map, which may be copied.
+const COPIED_BYTES_PER_STEP: usize = 4;
+/// The cost of the call covers a new string up to this size.
+const SHORT_BYTES: usize = 64;
 const SCANNED_BYTES_PER_STEP: usize = 128;
 const STEPS_PER_NEW_ITEM: usize = 8;
+const STEPS_PER_NEW_ENTRY: usize = 32;
 /// The functions that neither look at the items of their arguments nor build a list.
 const SHALLOW: [&str; 9] = [
     "size",
@@ -43,6 +46,7 @@ pub fn before_call(budget: &Budget, function: &str, args: &[Val<'_>]) -> Charged
     };
     args.iter().try_for_each(|arg| match arg {
         Val::String(text) => budget.charge((text.len() / SCANNED_BYTES_PER_STEP) as u64),
+        Val::Bytes(bytes) => budget.charge((bytes.len() / SCANNED_BYTES_PER_STEP) as u64),
         Val::List(_) | Val::Map(_) | Val::Optional(_) => match n_passes(arg) {
             0 => Ok(()),
             n_passes => Walk { budget, n_passes }.value(arg, 0),
@@ -51,16 +55,30 @@ pub fn before_call(budget: &Budget, function: &str, args: &[Val<'_>]) -> Charged
     })
 }
 
-/// Charges for the memory of a list that a function has built.
+/// Charges for the memory of a value that a function has built.
 pub fn after_call(budget: &Budget, function: &str, result: &Val<'_>) -> Charged {
-    match result {
-        Val::List(List::Owned(items) | List::Joined { items, .. })
-            if !SHALLOW.contains(&function) =>
-        {
-            budget.charge((STEPS_PER_NEW_ITEM * items.len()) as u64)
+    let n_steps = match result {
+        Val::String(Str::Shared(text)) if text.len() > SHORT_BYTES => {
+            text.len() / COPIED_BYTES_PER_STEP
         }
-        _ => Ok(()),
-    }
+        Val::Bytes(bytes) if bytes.len() > SHORT_BYTES => bytes.len() / COPIED_BYTES_PER_STEP,
+        Val::List(List::Owned(items) | List::Joined { items, .. }) => {
+            // `split` copies its argument into the items.
+            let bytes: usize = if function == "split" {
+                items.iter().filter_map(Val::as_str).map(str::len).sum()
+            } else {
+                0
+            };
+            STEPS_PER_NEW_ITEM * items.len() + bytes / COPIED_BYTES_PER_STEP
+        }
+        _ => return Ok(()),
+    };
+    if SHALLOW.contains(&function) { Ok(()) } else { budget.charge(n_steps as u64) }
+}
+
+/// Charges for copying the entries of a map into another one.
+pub fn before_merge(budget: &Budget, map: &Map<'_>) -> Charged {
+    budget.charge((STEPS_PER_NEW_ENTRY * map.len()) as u64)
 }
 
 /// Charges for comparing two values.
@@ -72,6 +90,7 @@ pub fn before_equality(budget: &Budget, a: &Val<'_>, b: &Val<'_>) -> Charged {
         {
             Walk { budget, n_passes: 1 }.value(a, 0)
         }
+        (Val::Bytes(bytes), _) => budget.charge((bytes.len() / SCANNED_BYTES_PER_STEP) as u64),
         (Val::String(text), _) | (_, Val::String(text)) => {
             let longest = text.len().max(b.as_str().map_or(0, str::len));
             budget.charge((longest / SCANNED_BYTES_PER_STEP) as u64)
@@ -132,6 +151,6 @@ impl Walk<'_> {
     }
 
     fn leaf(&self, bytes: usize) -> Charged {
-        self.budget.charge(self.n_passes.saturating_mul(1 + (bytes / NESTED_BYTES_PER_STEP) as u64))
+        self.budget.charge(self.n_passes.saturating_mul(1 + (bytes / COPIED_BYTES_PER_STEP) as u64))
     }
 }
