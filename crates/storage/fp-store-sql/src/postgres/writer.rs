@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
-use self::error::CommitError;
+use self::error::{CommitError, SessionError};
 use self::finish::{GrantedLease, classify_commit_error, finish};
 use super::plan::{self, Plan, ResolvedPlan, StoredState};
 use super::session::{Session, not_connected};
@@ -83,7 +83,7 @@ struct PostgresWriter {
     compactor: Compactor,
     batching: Batching,
     committed: Arc<Notify>,
-    /// The last session that passed [`Self::check_session`].
+    /// The last session that passed [`Self::checked_session`].
     checked: Option<std::sync::Weak<Session>>,
 }
 
@@ -127,9 +127,10 @@ impl PostgresWriter {
             let shared = self.shared.clone();
             let work = shared.queue.take_async(until, self.batching).await;
             let (now, n_writes) = (Instant::now(), work.writes.len());
-            let session = match shared.write_conn.session() {
+            let session = match self.checked_session().await {
                 Ok(session) => session,
-                Err(_) => {
+                Err(SessionError::LostWrites) => return,
+                Err(SessionError::NotConnected) => {
                     self.reject(work.writes, work.compactions);
                     self.next_poll = now + POLL_EXTERNAL;
                     if work.closed {
@@ -138,9 +139,6 @@ impl PostgresWriter {
                     continue;
                 }
             };
-            if !self.check_session(&session).await {
-                return;
-            }
             self.write(&session, work.writes).await;
             self.batching = batching_after(n_writes, now.elapsed());
             if n_writes == 0 && (work.poked || now >= self.next_poll) {
@@ -169,16 +167,16 @@ impl PostgresWriter {
         compactions.into_iter().for_each(|(_, reply)| drop(reply.send(Err(not_connected()))));
     }
 
-    /// Checks a new session before its first use. Returns `false` if the database has lost writes
-    /// and the store must stop.
-    async fn check_session(&mut self, session: &Arc<Session>) -> bool {
+    /// Returns the current session. A new session is only used once it has shown that the database
+    /// still has all acknowledged writes.
+    async fn checked_session(&mut self) -> Result<Arc<Session>, SessionError> {
+        let session = self.shared.write_conn.session().map_err(|_| SessionError::NotConnected)?;
         let known = self.checked.as_ref().and_then(std::sync::Weak::upgrade);
-        if known.is_some_and(|known| Arc::ptr_eq(&known, session)) {
-            return true;
+        if known.is_some_and(|known| Arc::ptr_eq(&known, &session)) {
+            return Ok(session);
         }
-        let Ok(row) = session.client.query_one(session.sql(Sql::Head), &[]).await else {
-            return true;
-        };
+        let head = session.client.query_one(session.sql(Sql::Head), &[]).await;
+        let row = head.map_err(|_| SessionError::NotConnected)?;
         let newest: i64 = row.get(0);
         if newest < self.settled {
             let settled = self.settled;
@@ -190,16 +188,16 @@ impl PostgresWriter {
                  current state"
             );
             self.shared.queue.abandon("the database has lost acknowledged writes; restart");
-            return false;
+            return Err(SessionError::LostWrites);
         }
         if !self.leases_loaded {
-            match self.adopt_ttls(session, 0).await {
+            match self.adopt_ttls(&session, 0).await {
                 Ok(()) => self.leases_loaded = true,
                 Err(e) => tracing::warn!(error = %error_chain(&e), "cannot load the leases"),
             }
         }
-        self.checked = Some(Arc::downgrade(session));
-        true
+        self.checked = Some(Arc::downgrade(&session));
+        Ok(session)
     }
 
     /// Commits `writes` as one group and replies to their callers.

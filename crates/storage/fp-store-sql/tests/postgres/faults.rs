@@ -213,10 +213,12 @@ async fn lost_writes_stop_the_store() {
     put(&store, "/a", "2").await;
     let client = raw_client(&url).await;
     let lose = "DELETE FROM kine WHERE id = (SELECT max(id) FROM kine); \
-         SELECT setval('kine_id_seq', (SELECT max(id) FROM kine)); \
-         SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() \
-         AND datname = current_database()";
+         SELECT setval('kine_id_seq', (SELECT max(id) FROM kine))";
     client.batch_execute(lose).await.expect("lose a row");
+    // This needs its own transaction. Otherwise the store can reconnect before the row is gone.
+    let disconnect = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+         WHERE pid <> pg_backend_pid() AND datname = current_database()";
+    client.batch_execute(disconnect).await.expect("end the store's sessions");
     let stopped = async {
         loop {
             match try_put(&store, "/a", "3").await {

@@ -1,7 +1,14 @@
-//! The ways in which a PostgreSQL transaction can fail.
+//! The ways in which the PostgreSQL writer can fail.
 
 use fp_base::error_chain;
 use tokio_postgres::error::SqlState;
+
+/// Why the writer has no session to use.
+pub(super) enum SessionError {
+    NotConnected,
+    /// The database has lost acknowledged writes, so the store must stop.
+    LostWrites,
+}
 
 /// A failed transaction.
 pub(super) enum CommitError {
