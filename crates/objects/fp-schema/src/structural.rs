@@ -17,6 +17,8 @@ pub(crate) mod types;
 pub(crate) mod validate;
 mod value;
 
+use std::borrow::Borrow;
+use std::fmt;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use fp_cel::program::CompileBudget;
@@ -39,7 +41,7 @@ use crate::canceled;
 pub struct Structural {
     /// The JSON schema, which is compiled on first use.
     source: Arc<Value>,
-    compiled: OnceLock<Result<CompiledSchema, Error>>,
+    compiled: OnceLock<Result<Box<dyn Compiled>, Error>>,
     /// The merge schema, built on the first write.
     pub(crate) merge: OnceLock<Arc<crate::merge::Schema>>,
 }
@@ -51,7 +53,17 @@ struct CompiledSchema {
     has_rules: bool,
 }
 
+/// Hides a [`CompiledSchema`] from the compiler's `Send` check. That check takes most of a second
+/// for the recursive CEL types, and is repeated for every async function that can reach a schema.
+trait Compiled: Borrow<CompiledSchema> + fmt::Debug + Send + Sync {}
+
+impl Compiled for CompiledSchema {}
+
 impl CompiledSchema {
+    fn boxed(self) -> Box<dyn Compiled> {
+        Box::new(self)
+    }
+
     /// Returns a schema that preserves all fields.
     fn preserving() -> Self {
         Self { root: Node { preserve_unknown: true, ..Node::default() }, has_rules: false }
@@ -74,7 +86,7 @@ impl Structural {
     pub fn compile_with_budget(schema: &Value, budget: &CompileBudget) -> Result<Self, Error> {
         let root = compile::compile(schema, budget)?;
         let compiled = CompiledSchema { has_rules: root.has_rules, root };
-        Ok(Self { compiled: Ok(compiled).into(), ..Self::for_serving(Arc::default()) })
+        Ok(Self { compiled: Ok(compiled.boxed()).into(), ..Self::for_serving(Arc::default()) })
     }
 
     /// Creates a schema for serving objects, with pruned defaults.
@@ -88,7 +100,7 @@ impl Structural {
     /// Returns a schema that preserves all fields, for versions that don't define one.
     pub fn preserving() -> Self {
         Self {
-            compiled: Ok(CompiledSchema::preserving()).into(),
+            compiled: Ok(CompiledSchema::preserving().boxed()).into(),
             ..Self::for_serving(Arc::default())
         }
     }
@@ -107,17 +119,17 @@ impl Structural {
         self.compile_result().as_ref().map(drop)
     }
 
-    fn compile_result(&self) -> &Result<CompiledSchema, Error> {
+    fn compile_result(&self) -> &Result<Box<dyn Compiled>, Error> {
         self.compiled.get_or_init(|| {
             let compile = || compile::compile(&self.source, &CompileBudget::default());
             let mut root = canceled::suppress(compile)?;
             defaults::prune(&mut root, None);
-            Ok(CompiledSchema { has_rules: root.has_rules, root })
+            Ok(CompiledSchema { has_rules: root.has_rules, root }.boxed())
         })
     }
 
     fn compiled(&self) -> &CompiledSchema {
-        self.compile_result().as_ref().unwrap_or(&PRESERVING)
+        self.compile_result().as_deref().map_or(&PRESERVING, Borrow::borrow)
     }
 
     /// Returns the list merge rules for strategic merge patches.
