@@ -14,7 +14,7 @@ pub enum EvalError {
     /// The evaluation exceeded its cost limit.
     #[error("operation cancelled: actual cost limit exceeded")]
     CostLimit,
-    /// The caller interrupted the evaluation.
+    /// The evaluation has reached its deadline.
     #[error("operation interrupted")]
     Interrupted,
 }

@@ -9,6 +9,8 @@ mod call;
 mod fold;
 mod work;
 
+use std::time::Instant;
+
 pub use self::call::dispatch;
 pub use self::fold::go_type_name;
 use crate::cost::{LIST_CREATE, MAP_CREATE};
@@ -17,7 +19,7 @@ use crate::function::Context;
 use crate::limits::Limits;
 use crate::plan::Plan;
 use crate::standard::put;
-use crate::value::{Map, Str, Val, equal};
+use crate::value::{Map, Str, Val, equal, take_parsed_bytes};
 
 /// The result of an evaluation step.
 type EvalResult<'a, T = Val<'a>> = Result<T, EvalError>;
@@ -31,8 +33,7 @@ pub struct Evaluator<'a> {
     context: Context,
     cost: u64,
     cost_max: u64,
-    /// Returns true if the evaluation should be aborted.
-    interrupted: &'a dyn Fn() -> bool,
+    deadline: Option<Instant>,
     n_iterations: u64,
 }
 
@@ -41,8 +42,12 @@ impl<'a> Evaluator<'a> {
         globals: &'a [Val<'a>],
         binds: &'a [Plan],
         n_registers: usize,
-        limits: &Limits<'a>,
+        limits: &Limits,
     ) -> Self {
+        // An earlier evaluation may have left its count behind.
+        take_parsed_bytes();
+        // If this exhausts the budget, the first node fails.
+        let _ = limits.patterns.budget().charge(n_registers as u64);
         Self {
             globals,
             binds,
@@ -50,7 +55,7 @@ impl<'a> Evaluator<'a> {
             context: Context::new(limits.patterns.clone()),
             cost: 0,
             cost_max: limits.cost_max,
-            interrupted: limits.interrupted,
+            deadline: limits.deadline,
             n_iterations: 0,
         }
     }
@@ -76,6 +81,20 @@ impl<'a> Evaluator<'a> {
     }
 
     pub fn eval(&mut self, plan: &'a Plan) -> EvalResult<'a> {
+        let out = self.eval_node(plan);
+        work::after_node(self.context.patterns.budget(), &out)?;
+        out
+    }
+
+    /// Evaluates a key, which is then looked up or inserted.
+    fn eval_key(&mut self, plan: &'a Plan) -> EvalResult<'a> {
+        let key = self.eval(plan)?;
+        work::before_lookup(self.context.patterns.budget(), &key)?;
+        Ok(key)
+    }
+
+    #[inline(always)]
+    fn eval_node(&mut self, plan: &'a Plan) -> EvalResult<'a> {
         match plan {
             Plan::Const(val) => Ok(val.clone()),
             Plan::Text(text) => Ok(Val::String(Str::Borrowed(text))),
@@ -106,7 +125,7 @@ impl<'a> Evaluator<'a> {
                 self.with_cost(out, cost)
             }
             Plan::InSet { item, set } => {
-                let item = self.eval(item)?;
+                let item = self.eval_key(item)?;
                 Ok(Val::Bool(set.contains(&item)))
             }
             Plan::OptionalOr { args, unwrap } => match self.eval(&args[0])? {
@@ -174,6 +193,7 @@ impl<'a> Evaluator<'a> {
     }
 
     fn eval_list(&mut self, items: &'a [(Plan, bool)]) -> EvalResult<'a> {
+        work::before_literal(self.context.patterns.budget(), items.len())?;
         let mut all = Vec::with_capacity(items.len());
         for (item, optional) in items {
             let item = self.eval(item)?;
@@ -191,9 +211,10 @@ impl<'a> Evaluator<'a> {
     }
 
     fn eval_map(&mut self, entries: &'a [(Plan, Plan, bool)]) -> EvalResult<'a> {
+        work::before_literal(self.context.patterns.budget(), 4 * entries.len())?;
         let mut all = Vec::with_capacity(entries.len());
         for (key, value, optional) in entries {
-            let key = self.eval(key)?;
+            let key = self.eval_key(key)?;
             let value = match self.eval(value)? {
                 Val::Optional(Some(value)) if *optional => (*value).clone(),
                 Val::Optional(None) if *optional => continue,

@@ -130,7 +130,7 @@ impl Program {
     pub fn eval<'a>(
         &'a self,
         values: &'a [Val<'a>],
-        limits: &Limits<'a>,
+        limits: &Limits,
     ) -> (Result<Val<'a>, EvalError>, u64) {
         let mut evaluator = Evaluator::new(values, &self.binds, self.n_registers, limits);
         let out = evaluator.eval(&self.plan);

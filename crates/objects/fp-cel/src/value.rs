@@ -17,6 +17,7 @@ use std::sync::Arc;
 use fp_object::{Object, Value};
 
 pub use self::equal::{compare, equal};
+pub(crate) use self::read::take_parsed_bytes;
 pub use self::read::{read, read_any};
 pub use self::text::{format_double, format_duration, format_timestamp};
 use crate::decl::{Decl, ListKind, ObjectDecl};

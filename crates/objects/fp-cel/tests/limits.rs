@@ -87,7 +87,7 @@ fn limits_expression_size() {
 fn limits_dynamic_patterns() {
     let large = r"'b'.matches(r'[\pL\pN]{1,200}' + string(a))";
     let output = run(format!(r"l.all(a, !{large})"));
-    assert!(output.contains("expression too large"), "{output}");
+    assert!(output.contains("cost limit exceeded"), "{output}");
     assert_eq!(
         run(r"l.all(a, string(a).matches('^[0-9]{1,' + string(4 + a % 2) + '}$'))".into()),
         "true"
@@ -144,4 +144,15 @@ fn limits_work_on_values_that_double() {
         assert_eq!(run(format!("{tree}.all(v, {test})")), EXCEEDED, "{test}");
     }
     assert_eq!(run(format!("{tree}.all(v, l.all(n, size(v) == 4))")), "true");
+}
+
+#[test]
+fn limits_work_that_kubernetes_does_not_count() {
+    const EXCEEDED: &str = "operation cancelled: actual cost limit exceeded";
+    let literal = format!("[i,{}]", ["1"; 10_000].join(","));
+    assert_eq!(run(format!("l.map(i, {literal}).size()")), EXCEEDED);
+    let long = format!("['{}']{}", "a".repeat(1000), ".map(v, dyn(v + v))".repeat(9));
+    for test in ["!(s in ['a', 'b'])", "{s: 1}.size() > 0", "{'a': 1}[s] == 1 || true"] {
+        assert_eq!(run(format!("{long}.all(s, l.all(i, l.all(j, {test})))")), EXCEEDED, "{test}");
+    }
 }

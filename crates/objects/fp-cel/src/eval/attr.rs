@@ -1,6 +1,6 @@
 //! Evaluates variables, field selections and indexing.
 
-use super::{EvalResult, Evaluator};
+use super::{EvalResult, Evaluator, work};
 use crate::cost::SELECT_AND_IDENT;
 use crate::error::EvalError;
 use crate::plan::{Attr, Base, Qualifier, Selector};
@@ -128,6 +128,7 @@ impl<'a> Evaluator<'a> {
     ) -> EvalResult<'a, Option<Val<'a>>> {
         match by {
             Selector::Field(name, resolved) => {
+                work::before_lookup(self.context.patterns.budget(), &Val::string(&**name))?;
                 if let (Val::Map(Map::Object { members, decl }), Some((owner, i))) = (obj, resolved)
                     && std::ptr::eq(*decl, &**owner)
                 {
@@ -146,13 +147,17 @@ impl<'a> Evaluator<'a> {
                     _ => missing_field(name, lenient),
                 }
             }
-            Selector::Const(key) => member(obj, key, lenient),
+            Selector::Const(key) => {
+                work::before_lookup(self.context.patterns.budget(), key)?;
+                member(obj, key, lenient)
+            }
             Selector::Attr(attr) => {
                 let key = self.resolve(attr)?;
+                work::before_lookup(self.context.patterns.budget(), &key)?;
                 member(obj, &key, lenient)
             }
             Selector::Value(plan) => {
-                let key = self.eval(plan)?;
+                let key = self.eval_key(plan)?;
                 member(obj, &key, lenient)
             }
         }

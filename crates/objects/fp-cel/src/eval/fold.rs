@@ -1,6 +1,7 @@
 //! Evaluates comprehensions.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::{EvalResult, Evaluator, work};
 use crate::cost::{LIST_CREATE, SELECT_AND_IDENT};
@@ -39,6 +40,7 @@ impl<'a> Evaluator<'a> {
             (Val::Map(map), two_vars) => {
                 self.context.patterns.budget().charge(map.len() as u64)?;
                 for key in map.keys() {
+                    work::before_lookup(self.context.patterns.budget(), &key)?;
                     let value = if two_vars { Some(value_of(map.find(&key))) } else { None };
                     if !self.iterate(fold, Ok(key), value)? {
                         break;
@@ -64,7 +66,9 @@ impl<'a> Evaluator<'a> {
         second: Option<EvalResult<'a>>,
     ) -> ContinueResult<'a> {
         self.n_iterations += 1;
-        if self.n_iterations.is_multiple_of(ITERATIONS_PER_CHECK) && (self.interrupted)() {
+        if self.n_iterations.is_multiple_of(ITERATIONS_PER_CHECK)
+            && self.deadline.is_some_and(|at| at < Instant::now())
+        {
             return Err(EvalError::Interrupted);
         }
         self.registers[fold.register + 1] = Some(first);
@@ -128,7 +132,7 @@ impl<'a> Evaluator<'a> {
                 // Behave like a call with three arguments: stop at the first error, and charge for
                 // it only if the last argument failed.
                 let mut map = self.take_register(register)?;
-                let key = self.eval(key)?;
+                let key = self.eval_key(key)?;
                 let value = match self.eval(value) {
                     Err(error) => return self.with_cost(Err(error), 1),
                     Ok(value) => value,
@@ -146,6 +150,7 @@ impl<'a> Evaluator<'a> {
                 let Val::Map(more) = entries? else { return Err(EvalError::no_such_overload()) };
                 work::before_merge(self.context.patterns.budget(), &more)?;
                 for key in more.keys() {
+                    work::before_lookup(self.context.patterns.budget(), &key)?;
                     if let Some(value) = more.find(&key)? {
                         Self::insert(&mut map, &key, &value)?;
                     }

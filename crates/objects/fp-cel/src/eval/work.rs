@@ -1,13 +1,15 @@
 //! Charges the real work of a step to the request's budget.
 //!
 //! Kubernetes' cost model counts one for concatenating two lists, and ignores the items of values
-//! that it compares or formats. A short expression can therefore double a value again and again.
+//! that it compares or formats. It counts nothing for constants, or for the length of a key. A
+//! short expression can therefore double a value again and again, or run for minutes.
 //! This budget is separate, so that the reported cost still matches cel-go's.
 
 use fp_go::{Budget, BudgetExhausted};
 use fp_object::{Object, Value};
 
-use crate::value::{List, Map, Str, Val};
+use crate::error::EvalError;
+use crate::value::{List, Map, Str, Val, take_parsed_bytes};
 
 /// Computed values may be nested this deeply.
 const DEPTH_MAX: usize = 500;
@@ -16,6 +18,8 @@ const COPIED_BYTES_PER_STEP: usize = 4;
 /// The cost of the call covers a new string up to this size.
 const SHORT_BYTES: usize = 64;
 const SCANNED_BYTES_PER_STEP: usize = 128;
+const KEY_BYTES_PER_STEP: usize = 32;
+const PARSED_BYTES_PER_STEP: usize = 2;
 const STEPS_PER_NEW_ITEM: usize = 8;
 const STEPS_PER_NEW_ENTRY: usize = 32;
 /// The functions that neither look at the items of their arguments nor build a list.
@@ -32,6 +36,34 @@ const SHALLOW: [&str; 9] = [
 ];
 
 type Charged = Result<(), BudgetExhausted>;
+
+/// Charges for a node of the expression, including the text that it has parsed and its error.
+pub fn after_node(budget: &Budget, result: &Result<Val<'_>, EvalError>) -> Charged {
+    let error_bytes = match result {
+        Err(EvalError::Value(text)) => text.len(),
+        _ => 0,
+    };
+    let parsed_bytes = take_parsed_bytes();
+    budget.charge(
+        (1 + parsed_bytes / PARSED_BYTES_PER_STEP + error_bytes / COPIED_BYTES_PER_STEP) as u64,
+    )
+}
+
+/// Charges for the memory of a list or map literal.
+pub fn before_literal(budget: &Budget, n_items: usize) -> Charged {
+    budget.charge((STEPS_PER_NEW_ITEM * n_items) as u64)
+}
+
+/// Charges for hashing a key, or for comparing it with other keys.
+pub fn before_lookup(budget: &Budget, key: &Val<'_>) -> Charged {
+    match key {
+        Val::String(text) => budget.charge((text.len() / KEY_BYTES_PER_STEP) as u64),
+        Val::Bytes(_) | Val::List(_) | Val::Map(_) | Val::Optional(_) | Val::Unknown(_) => {
+            Walk { budget, n_passes: 1 }.value(key, 0)
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Charges for reading the arguments of a function.
 pub fn before_call(budget: &Budget, function: &str, args: &[Val<'_>]) -> Charged {

@@ -1,6 +1,8 @@
 //! Converts JSON to CEL values according to its declaration
 //! (`apiserver/pkg/cel/common/valuesunstructured.go`).
 
+use std::cell::Cell;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE;
 use fp_object::Value;
@@ -67,7 +69,21 @@ pub fn read<'a>(value: &'a Value, decl: &'a Decl) -> Result<Val<'a>, EvalError> 
     Ok(val)
 }
 
+thread_local! {
+    /// Reading a value parses its text again each time. Many places read values, and none of them
+    /// has the budget, so the evaluator collects this count instead.
+    static N_PARSED_BYTES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Returns how much text this thread has parsed as times or bytes since the last call.
+pub(crate) fn take_parsed_bytes() -> usize {
+    N_PARSED_BYTES.take()
+}
+
 fn read_text<'a>(kind: &DeclKind, text: &'a str) -> Result<Val<'a>, EvalError> {
+    if matches!(kind, DeclKind::Duration | DeclKind::Date | DeclKind::DateTime | DeclKind::Bytes) {
+        N_PARSED_BYTES.set(N_PARSED_BYTES.get().saturating_add(text.len()));
+    }
     let malformed = |what: &str| EvalError::new(format!("Invalid {what} {text}"));
     match kind {
         DeclKind::Duration => {

@@ -4,6 +4,7 @@
 mod ratchet;
 
 use std::borrow::Cow;
+use std::time::{Duration, Instant};
 
 use fp_cel::decl::DeclKind;
 use fp_cel::limits::{COST_BUDGET, Limits};
@@ -17,6 +18,9 @@ use fp_object::{Object, Value};
 use self::ratchet::{Comparison, OldListIndex};
 use crate::structural::node::{Node, Rule, RuleSet};
 use crate::structural::types::Types;
+
+/// Ends work that the budgets fail to count. They normally stop a rule within a second.
+const TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The maximum length of a `messageExpression` result, in bytes.
 const MESSAGE_BYTES_MAX: usize = 5 * 1024;
@@ -32,6 +36,7 @@ struct Runner<'e> {
     warnings: &'e mut Vec<FieldError>,
     cost_left: u64,
     patterns: Patterns,
+    deadline: Instant,
 }
 
 /// Evaluates all rules and appends violations to `errors`, or to `warnings` if ratcheting allows
@@ -57,8 +62,13 @@ pub fn validate(
         errors.push(FieldError::invalid(Path::Root, Value::Null, detail));
         return;
     }
-    let mut runner =
-        Runner { errors, warnings, cost_left: COST_BUDGET, patterns: Patterns::new(budget) };
+    let mut runner = Runner {
+        errors,
+        warnings,
+        cost_left: COST_BUDGET,
+        patterns: Patterns::new(budget),
+        deadline: Instant::now() + TIME_MAX,
+    };
     let comparison = Comparison::for_root(object, old, root);
     let _ = runner.visit_root(object, old, root, &comparison);
 }
@@ -222,7 +232,10 @@ impl Runner<'_> {
         program: &'a Program,
         values: &'a [Val<'a>; 2],
     ) -> (Result<Val<'a>, EvalError>, u64) {
-        program.eval(values, &Limits::per_call(&self.patterns))
+        program.eval(
+            values,
+            &Limits { deadline: Some(self.deadline), ..Limits::per_call(&self.patterns) },
+        )
     }
 
     /// Reports a rule that could not be evaluated.
