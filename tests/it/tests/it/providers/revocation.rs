@@ -98,7 +98,9 @@ fn a_watch_misses_nothing_if_the_server_is_killed_while_labelling() {
     for (claims, kind) in [(config_maps_of("a", &["*"]), "ADDED"), (json!([]), "DELETED")] {
         let revision = f.revision();
         f.set_claims(&shop, claims);
-        f.watch_from("*", CONFIG_MAPS, &revision).expect(kind, "0");
+        // The labels are written concurrently, so any object may come first.
+        let first = f.watch_from("*", CONFIG_MAPS, &revision).next().expect("an event");
+        assert_eq!(first["type"], kind, "{first}");
         f.kill_and_restart();
         let events =
             f.watch_from("*", CONFIG_MAPS, &revision).filter(|event| event["type"] == kind);
