@@ -1,7 +1,7 @@
 //! The default CRDs, schemas, exports, types and roles, embedded from `assets/`.
 //!
-//! They match the objects that Go kcp creates, without the descriptions. See `assets/README.md` for
-//! their sources.
+//! They match the objects that Go kcp creates, except that the descriptions are our own. See
+//! `assets/README.md`.
 
 use fp_object::Object;
 
@@ -114,6 +114,49 @@ mod tests {
                 assert!(errors.is_empty(), "{}: {messages:?}", schema.name());
             }
         }
+    }
+
+    fn has_description(value: &Value) -> bool {
+        value["description"].as_str().is_some_and(|text| !text.is_empty())
+    }
+
+    /// Appends the path of each field below `schema` that has no description.
+    fn find_undescribed(schema: &Value, path: &str, missing: &mut Vec<String>) {
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            let field_path = format!("{path}.{name}");
+            // A structural schema must not describe `metadata`.
+            if name != "metadata" && !has_description(field) {
+                missing.push(field_path.clone());
+            }
+            find_undescribed(field, &field_path, missing);
+        }
+        for key in ["items", "additionalProperties"] {
+            if let Some(element) = schema.get(key) {
+                find_undescribed(element, path, missing);
+            }
+        }
+    }
+
+    #[test]
+    fn kinds_fields_and_columns_have_descriptions() {
+        let mut missing = Vec::new();
+        for schema in schemas() {
+            let versions = schema.at(&["spec", "versions"]).and_then(Value::as_array);
+            for version in versions.expect("a schema has versions") {
+                let path = format!("{}/{}", schema.name(), version["name"].as_str().unwrap());
+                let root = version["schema"].get("openAPIV3Schema").unwrap_or(&version["schema"]);
+                if !has_description(root) {
+                    missing.push(path.clone());
+                }
+                find_undescribed(root, &path, &mut missing);
+                for column in version["additionalPrinterColumns"].as_array().into_iter().flatten() {
+                    if !has_description(column) {
+                        missing.push(format!("{path} column {}", column["name"]));
+                    }
+                }
+            }
+        }
+        assert!(missing.is_empty(), "these need a description: {missing:#?}");
     }
 
     /// Every exported resource refers to an existing schema with the same group and name.

@@ -428,6 +428,21 @@ mod tests {
         assert_eq!(run(&config(), &mut store), []);
     }
 
+    /// Stores from Go kcp and from older versions have other descriptions, or none. Schemas are
+    /// immutable, and taking over a store must not write to it.
+    #[test]
+    fn keeps_stored_descriptions() {
+        let mut store = HashMap::new();
+        run(&config(), &mut store);
+        for stored in store.values_mut() {
+            let versions = stored.get_mut("spec").and_then(|spec| spec.get_mut("versions"));
+            for version in versions.and_then(Value::as_array_mut).into_iter().flatten() {
+                version["schema"] = json!({"description": "Another text."});
+            }
+        }
+        assert_eq!(run(&config(), &mut store), []);
+    }
+
     #[test]
     fn respects_config() {
         let mut store = HashMap::new();
@@ -460,11 +475,13 @@ mod tests {
         assert!(levels.iter().flat_map(|l| &l.writes).all(|w| w.cluster != ClusterName::root()));
     }
 
-    /// Returns whether every field of `planned` has the same value in `recorded`.
+    /// Returns whether every field of `planned` has the same value in `recorded`. Descriptions are
+    /// skipped, because we write our own.
     fn is_subset(planned: &Value, recorded: &Value) -> bool {
         match (planned, recorded) {
             (Value::Object(a), Value::Object(b)) => a.iter().all(|(k, v)| {
                 matches!(k.as_str(), names::CREATE_ONLY | "lastTransitionTime" | "since")
+                    || (k == "description" && v.is_string())
                     || b.get(k).map_or(*v == json!({}), |w| is_subset(v, w))
             }),
             (Value::Array(a), Value::Array(b)) => {

@@ -30,6 +30,14 @@ fn kubectl_creates_a_usable_workspace() {
 }
 
 #[test]
+fn kubectl_explains_kcp_types() {
+    let server = Server::start();
+    let explained = server.kubectl_ok(&["explain", "apiexport.spec"]);
+    assert!(explained.contains("The APIs that the provider offers"), "{explained}");
+    assert!(!explained.contains("<no description>"), "{explained}");
+}
+
+#[test]
 fn a_fresh_workspace_holds_ten_objects() {
     let server = Server::start();
     let cluster = server.create_workspace("acme");

@@ -7,7 +7,7 @@
 //! - `metadata` and `status`, which the server and its controllers fill in. Ferroplane also sets
 //!   `bootstrap.kcp.io/create-only` on objects where Go kcp does not. The manifest records the name
 //!   separately.
-//! - Descriptions of schemas and printer columns, which Ferroplane omits.
+//! - Descriptions of schemas and printer columns, which differ between Ferroplane and Go kcp.
 //! - Spec fields that are set by defaulting or by controllers ([`is_defaulted`]).
 
 use serde_json::{Map, Value};

@@ -57,11 +57,13 @@ impl Normalizer {
         match value {
             Value::Object(map) => {
                 let secret = map.get("kind").is_some_and(|kind| kind == "Secret");
-                let kept = map.iter().filter(|(key, _)| !IGNORED_KEYS.contains(&key.as_str()));
+                let kept = map.iter().filter(|(key, value)| {
+                    !IGNORED_KEYS.contains(&key.as_str()) && !is_description(key, value)
+                });
                 let entry = |(key, value): (&String, &Value)| {
                     let value = match key.as_str() {
                         "openAPIV3Schema" if value.is_object() => {
-                            format!("sha256:{}", digest_of(value)).into()
+                            format!("sha256:{}", digest_of(&without_descriptions(value))).into()
                         }
                         "data" if secret => redacted(value),
                         // The order depends on when the definitions were established. It is random
@@ -77,6 +79,25 @@ impl Normalizer {
             Value::String(text) => self.text(text).into(),
             other => other.clone(),
         }
+    }
+}
+
+/// Returns whether an entry is the description of a schema or column, which the golden files omit.
+/// A property with that name is an object, not a string.
+fn is_description(key: &str, value: &Value) -> bool {
+    key == "description" && value.is_string()
+}
+
+fn without_descriptions(value: &Value) -> Value {
+    match value {
+        Value::Object(map) => map
+            .iter()
+            .filter(|(key, value)| !is_description(key, value))
+            .map(|(key, value)| (key.clone(), without_descriptions(value)))
+            .collect::<Map<String, Value>>()
+            .into(),
+        Value::Array(list) => list.iter().map(without_descriptions).collect(),
+        other => other.clone(),
     }
 }
 
