@@ -49,9 +49,6 @@ const N_STEPS: usize = 6;
 /// informer has its own.
 const STORE_RING_BYTES: usize = 4 << 20;
 const N_READERS: usize = 3;
-/// The history that background compaction keeps.
-const COMPACT_KEEP: Duration = Duration::from_secs(600);
-const COMPACT_KEEP_REVISIONS: u32 = 1000;
 
 /// Runs the server until it receives a stop signal.
 pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
@@ -373,8 +370,7 @@ async fn open_store(options: &Options, root: Option<&RootDir>) -> Result<Arc<dyn
         n_readers: N_READERS,
         ring_bytes_max: STORE_RING_BYTES,
         compact_interval: options.compact_interval,
-        compact_keep: COMPACT_KEEP,
-        compact_keep_revisions: COMPACT_KEEP_REVISIONS,
+        compact_keep_revisions: 0,
     };
     Ok(match (&options.store, root) {
         (StoreChoice::Postgres(dsn), _) => PostgresStore::open((**dsn).clone(), tuning).await?,

@@ -109,8 +109,6 @@ async fn open(options: &Options) -> Result<Arc<dyn Store>> {
         n_readers: N_READERS,
         ring_bytes_max: RING_BYTES,
         compact_interval: options.compact_interval,
-        // As in kine, keep everything written since the previous compaction.
-        compact_keep: options.compact_interval.unwrap_or_default(),
         compact_keep_revisions: options.compact_min_retain,
     };
     let store: Arc<dyn Store> = match &options.backend {

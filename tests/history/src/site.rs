@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use fp_store::{MemoryStore, Store};
@@ -187,7 +186,6 @@ pub async fn open(
         n_readers: 2,
         ring_bytes_max,
         compact_interval: None,
-        compact_keep: Duration::from_secs(600),
         compact_keep_revisions: 1000,
     };
     Ok(match backend {

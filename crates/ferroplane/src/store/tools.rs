@@ -157,7 +157,6 @@ async fn open(backend: &Backend) -> Result<Arc<dyn Store>> {
         n_readers: N_READERS,
         ring_bytes_max: RING_BYTES,
         compact_interval: None,
-        compact_keep: Duration::ZERO,
         compact_keep_revisions: 0,
     };
     Ok(match backend {

@@ -2,7 +2,7 @@
 //! revision.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use fp_base::Revision;
@@ -22,6 +22,11 @@ const COMPACT: &str = "/etcdserverpb.KV/Compact";
 /// The key that Kubernetes uses to coordinate compaction. Its version is the round number, and its
 /// value is the compact revision.
 const COMPACT_KEY: &str = "compact_rev_key";
+/// Our own key. Its value is the time of the last round in milliseconds since the epoch, so its
+/// revision is the head at that time.
+const MARK_KEY: &str = "compact_mark_ms";
+/// The keys that coordinate compaction. They are not part of the store's data.
+pub const COMPACTION_KEYS: [&str; 2] = [COMPACT_KEY, MARK_KEY];
 /// A value of `Compare.target`.
 const VERSION: i32 = 0;
 
@@ -103,6 +108,9 @@ struct Round {
 pub(crate) async fn run(shared: Arc<Shared>, interval: Duration) {
     let mut round = Round::default();
     loop {
+        if let Err(error) = advance_mark(&shared, interval, round == Round::default()).await {
+            tracing::warn!(%error, "cannot compact etcd");
+        }
         sleep(interval).await;
         match try_claim_round(&shared, round).await {
             Ok((next, compact_to)) => {
@@ -116,6 +124,29 @@ pub(crate) async fn run(shared: Arc<Shared>, interval: Duration) {
             Err(failure) => tracing::warn!(error = failure.to_string(), "cannot compact etcd"),
         }
     }
+}
+
+/// Renews the mark once it is an interval old. At startup, this also compacts to the old mark, so
+/// that a server that never lives to see two rounds still compacts.
+async fn advance_mark(shared: &Shared, interval: Duration, is_startup: bool) -> Result<(), Error> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let request = rows::single_key(MARK_KEY, Revision::ZERO);
+    let found = shared.client.read::<RangeResponse>(RANGE, &request).await;
+    if let Some(mark) = found.map_err(CallError::into_read_error)?.kvs.first() {
+        let saved_ms = String::from_utf8_lossy(&mark.value).parse().unwrap_or(u64::MAX);
+        match now.checked_sub(Duration::from_millis(saved_ms)) {
+            Some(age) if age < interval => return Ok(()),
+            Some(_) if is_startup => _ = shared.compact(Revision(mark.mod_revision)).await?,
+            _ => {}
+        }
+    }
+    let (key, value) =
+        (Bytes::from_static(MARK_KEY.as_bytes()), now.as_millis().to_string().into());
+    let put = Request::Put(PutRequest { key, value, ..Default::default() });
+    let request =
+        TxnRequest { success: vec![RequestOp { request: Some(put) }], ..Default::default() };
+    shared.client.call::<TxnResponse>(TXN, &request).await.map_err(CallError::into_read_error)?;
+    Ok(())
 }
 
 /// Tries to win this round. Returns the state for the next round, and the revision to compact to if

@@ -49,6 +49,7 @@ use crate::open::ServerKind;
 use crate::shared::Shared;
 use crate::watch::EtcdWatcher;
 
+pub use crate::compact::COMPACTION_KEYS;
 pub use open::EtcdError;
 pub use servers::{Servers, ServersError, TlsFiles};
 

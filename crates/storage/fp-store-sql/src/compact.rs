@@ -1,16 +1,18 @@
 //! Compacts history in small steps, so that writes never wait long.
 //!
+//! As in Kubernetes, each run compacts up to the mark, which is the head at the previous run. The
+//! mark is saved with its time, so that a server that restarts often still compacts.
+//!
 //! Invariant: each step is one transaction that reads the compact row, deletes the same rows as
 //! kine would (`CompactSQL` in its SQLite driver), and advances the compact row. A crash therefore
 //! leaves a valid compaction to an earlier revision. The row with the highest id is kept even if it
 //! is a delete, because kine uses that id as the newest revision.
 
-use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use fp_base::Revision;
 use fp_store::Error;
-use rusqlite::{Connection, params};
+use rusqlite::{Connection, OptionalExtension as _, params};
 
 use crate::expiry;
 use crate::queue::Reply;
@@ -30,24 +32,41 @@ const INCREMENTAL: i64 = 2;
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// The delay after a failed step, for example on a full disk.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
-/// The maximum number of head samples per retention period.
-const SAMPLES_MAX: u32 = 64;
+
+/// Reads the saved mark and its time in milliseconds since the epoch.
+pub(crate) const READ_MARK: &str = "SELECT mark.value, time.value FROM fp_meta mark, fp_meta time \
+     WHERE mark.name = 'compact_mark' AND time.name = 'compact_mark_ms'";
+pub(crate) const SAVE_MARK: &str = "INSERT INTO fp_meta (name, value) \
+     VALUES ('compact_mark', $1), ('compact_mark_ms', $2) \
+     ON CONFLICT (name) DO UPDATE SET value = excluded.value";
 
 /// When background compaction runs and how much history it keeps.
 pub(crate) struct CompactionPolicy {
     /// `None` disables background compaction.
     pub(crate) interval: Option<Duration>,
-    pub(crate) keep: Duration,
     pub(crate) keep_revisions: u32,
 }
 
+/// The mark that an earlier process saved.
+#[derive(Clone, Copy)]
+pub(crate) struct SavedMark {
+    revision: Revision,
+    age: Duration,
+}
+
+impl SavedMark {
+    /// Converts the columns of [`READ_MARK`]. A time in the future counts as now.
+    pub(crate) fn new(revision: i64, saved_ms: i64) -> Self {
+        let age_ms = u64::try_from(expiry::wall_ms().saturating_sub(saved_ms)).unwrap_or(0);
+        Self { revision: Revision(revision), age: Duration::from_millis(age_ms) }
+    }
+}
+
 pub(crate) struct Compactor {
-    sample_interval: Option<Duration>,
-    keep: Duration,
-    keep_revisions: i64,
-    /// Past values of the head within the retention period, oldest first.
-    samples: VecDeque<(Instant, Revision)>,
-    next_sample: Option<Instant>,
+    policy: CompactionPolicy,
+    mark: Revision,
+    is_mark_saved: bool,
+    next_run: Option<Instant>,
     next_step: Instant,
     compacted: Revision,
     target: Revision,
@@ -57,15 +76,18 @@ pub(crate) struct Compactor {
 }
 
 impl Compactor {
-    pub(crate) fn new(policy: CompactionPolicy, compacted: Revision, now: Instant) -> Self {
-        let min_interval = policy.keep / SAMPLES_MAX;
-        let sample_interval = policy.interval.map(|interval| interval.max(min_interval));
+    pub(crate) fn new(
+        policy: CompactionPolicy,
+        compacted: Revision,
+        saved: Option<SavedMark>,
+        now: Instant,
+    ) -> Self {
+        let saved = saved.unwrap_or(SavedMark { revision: Revision::ZERO, age: Duration::MAX });
         Self {
-            sample_interval,
-            keep: policy.keep,
-            keep_revisions: policy.keep_revisions.into(),
-            samples: VecDeque::new(),
-            next_sample: sample_interval.map(|interval| now + interval),
+            mark: saved.revision,
+            is_mark_saved: true,
+            next_run: policy.interval.map(|interval| now + interval.saturating_sub(saved.age)),
+            policy,
             next_step: now,
             compacted,
             target: compacted,
@@ -92,31 +114,31 @@ impl Compactor {
         self.target = self.target.max(head);
     }
 
-    /// Samples the head if a sample is due, and advances the target past history that is no longer
-    /// retained.
+    /// Starts a run if one is due: advances the target to the mark, and the mark to the head.
     pub(crate) fn tick(&mut self, now: Instant, head: Revision) {
-        let Some(interval) =
-            self.sample_interval.filter(|_| self.next_sample.is_some_and(|at| at <= now))
-        else {
+        if self.next_run.is_none_or(|at| at > now) {
             return;
-        };
-        self.next_sample = Some(now + interval);
-        self.samples.push_back((now, head));
-        while self.samples.front().is_some_and(|(at, _)| now.duration_since(*at) >= self.keep) {
-            let (_, old) = self.samples.pop_front().expect("the front was just checked");
-            let kept = Revision(head.0 - self.keep_revisions);
-            self.target = self.target.max(old.min(kept));
         }
+        self.next_run = self.policy.interval.map(|interval| now + interval);
+        let kept = Revision(head.0 - i64::from(self.policy.keep_revisions));
+        self.target = self.target.max(self.mark.min(kept));
+        self.is_mark_saved &= self.mark == head;
+        self.mark = head;
     }
 
-    /// Returns when the next step or sample is due.
+    /// Returns the mark if the next step must save it.
+    pub(crate) fn unsaved_mark(&self) -> Option<Revision> {
+        (!self.is_mark_saved).then_some(self.mark)
+    }
+
+    /// Returns when the next step or run is due.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let step = self.has_steps().then_some(self.next_step);
-        [step, self.next_sample].into_iter().flatten().min()
+        [step, self.next_run].into_iter().flatten().min()
     }
 
     fn has_steps(&self) -> bool {
-        self.target > self.compacted || self.can_shrink
+        self.target > self.compacted || self.can_shrink || !self.is_mark_saved
     }
 
     pub(crate) fn step_is_due(&self, now: Instant) -> bool {
@@ -133,6 +155,7 @@ impl Compactor {
         self.next_step = if busy { now + STEP_PAUSE } else { now };
         self.compacted = compacted;
         self.can_shrink = can_shrink;
+        self.is_mark_saved = true;
         let (done, rest) =
             std::mem::take(&mut self.waiting).into_iter().partition(|(at, _)| *at <= compacted);
         self.waiting = rest;
@@ -155,6 +178,14 @@ pub(crate) struct StepOutcome {
     pub(crate) compacted: Revision,
     /// Whether [`shrink_file`] has more pages to release.
     pub(crate) can_shrink: bool,
+}
+
+pub(crate) fn read_mark(conn: &Connection) -> rusqlite::Result<Option<SavedMark>> {
+    conn.query_row(READ_MARK, [], |row| Ok(SavedMark::new(row.get(0)?, row.get(1)?))).optional()
+}
+
+pub(crate) fn save_mark(conn: &Connection, mark: Revision) -> rusqlite::Result<()> {
+    conn.execute(SAVE_MARK, params![mark.0, expiry::wall_ms()]).map(drop)
 }
 
 /// Compacts one step towards `target` in the caller's transaction. Returns the new compact
@@ -215,27 +246,29 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Ticks once a minute with `per_minute` writes in between, and returns the target after each
-    /// tick.
-    fn targets(keep: Duration, keep_revisions: u32, per_minute: i64, minutes: i64) -> Vec<i64> {
-        let policy = CompactionPolicy { interval: Some(MINUTE), keep, keep_revisions };
-        let mut now = Instant::now();
-        let mut compactor = Compactor::new(policy, Revision::ZERO, now);
-        let minute = |n| {
-            now += MINUTE;
-            compactor.tick(now, Revision(n * per_minute));
+    /// Runs for six minutes with 100 writes per minute and an interval of two minutes. Returns the
+    /// target at the start and after each minute.
+    fn targets(keep_revisions: u32, saved: Option<(i64, Duration)>) -> Vec<i64> {
+        let policy = CompactionPolicy { interval: Some(2 * MINUTE), keep_revisions };
+        let saved = saved.map(|(mark, age)| SavedMark { revision: Revision(mark), age });
+        let start = Instant::now();
+        let mut compactor = Compactor::new(policy, Revision::ZERO, saved, start);
+        let minute = |n: u32| {
+            compactor.tick(start + n * MINUTE, Revision(100 + i64::from(n) * 100));
             compactor.target().0
         };
-        (1..=minutes).map(minute).collect()
+        (0..=6).map(minute).collect()
     }
 
     #[test]
-    fn respects_retention_policy() {
-        assert_eq!(targets(3 * MINUTE, 0, 100, 6), [0, 0, 0, 100, 200, 300]);
-        assert_eq!(targets(3 * MINUTE, 350, 100, 6), [0, 0, 0, 50, 150, 250]);
-        assert_eq!(targets(3 * MINUTE, 1000, 100, 6), [0; 6]);
-        assert_eq!(targets(Duration::ZERO, 0, 100, 3), [100, 200, 300]);
-        // Samples are at least 1/64 of the retention period apart.
-        assert_eq!(targets(128 * MINUTE, 0, 1, 132)[127..], [0, 0, 2, 2, 4]);
+    fn keeps_one_to_two_intervals_of_history() {
+        assert_eq!(targets(0, None), [0, 0, 100, 100, 300, 300, 500]);
+        assert_eq!(targets(350, None), [0, 0, 0, 0, 150, 150, 350]);
+    }
+
+    #[test]
+    fn continues_from_the_saved_mark() {
+        assert_eq!(targets(0, Some((70, 60 * MINUTE))), [70, 70, 100, 100, 300, 300, 500]);
+        assert_eq!(targets(0, Some((70, MINUTE))), [0, 70, 70, 200, 200, 400, 400]);
     }
 }

@@ -64,17 +64,18 @@ pub struct Tuning {
     pub n_readers: usize,
     /// The maximum size of the recent events kept in memory for watchers.
     pub ring_bytes_max: usize,
-    /// How often background compaction runs. `None` disables it.
+    /// How often background compaction runs. It keeps at least one interval of history. `None`
+    /// disables it.
     pub compact_interval: Option<Duration>,
-    /// How long background compaction keeps history, at a minimum.
-    pub compact_keep: Duration,
     /// The minimum number of revisions that background compaction keeps. kine keeps 1000.
     pub compact_keep_revisions: u32,
 }
 
 impl Tuning {
     fn compaction_policy(&self) -> CompactionPolicy {
-        let (interval, keep) = (self.compact_interval, self.compact_keep);
-        CompactionPolicy { interval, keep, keep_revisions: self.compact_keep_revisions }
+        CompactionPolicy {
+            interval: self.compact_interval,
+            keep_revisions: self.compact_keep_revisions,
+        }
     }
 }

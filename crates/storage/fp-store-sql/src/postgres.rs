@@ -78,7 +78,7 @@ pub struct PostgresStore {
 impl PostgresStore {
     /// Connects, and creates the database and tables if they are missing.
     pub async fn open(dsn: Dsn, tuning: Tuning) -> Result<Arc<Self>, PostgresError> {
-        let OpenDatabase { dsn, tls, sequence, head, compacted } = open::open(dsn).await?;
+        let OpenDatabase { dsn, tls, sequence, head, compacted, mark } = open::open(dsn).await?;
         let committed = Arc::new(Notify::new());
         // Notifications carry this id so that we can ignore our own.
         let server_id: Arc<str> = format!("{:016x}", RandomState::new().hash_one(0)).into();
@@ -128,8 +128,14 @@ impl PostgresStore {
         };
         let _ = timeout(SETTLE_TIMEOUT, up).await;
         let policy = tuning.compaction_policy();
-        let init =
-            writer::WriterInit { sequence, head, compacted, policy, committed: committed.clone() };
+        let init = writer::WriterInit {
+            sequence,
+            head,
+            compacted,
+            mark,
+            policy,
+            committed: committed.clone(),
+        };
         let writer = OwnedTask::spawn(writer::run(shared.clone(), init));
         let tasks = [
             OwnedTask::spawn(head_task::serve(shared.clone())),

@@ -244,13 +244,11 @@ mod tests {
     use fp_store::{Lifetime, Op};
 
     use super::*;
-    use std::time::Duration;
 
     const TUNING: Tuning = Tuning {
         n_readers: 1,
         ring_bytes_max: 1 << 20,
         compact_interval: None,
-        compact_keep: Duration::from_secs(600),
         compact_keep_revisions: 1000,
     };
 

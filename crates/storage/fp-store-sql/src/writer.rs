@@ -86,7 +86,8 @@ pub(crate) fn spawn(
     .map_err(std::io::Error::other)?;
     // This is the head at the time the file was opened. The writer catches up with later commits.
     let head = shared.hub.head().map_err(std::io::Error::other)?;
-    let compactor = Compactor::new(policy, compacted, Instant::now());
+    let mark = compact::read_mark(&conn).map_err(std::io::Error::other)?;
+    let compactor = Compactor::new(policy, compacted, mark, Instant::now());
     let thread = std::thread::Builder::new().name("fp-store-sql".into());
     let run = move || {
         // Close the queue and the hub even on a panic, so that no caller waits forever.
@@ -403,10 +404,11 @@ impl SqliteWriter<'_> {
         if !self.compactor.step_is_due(now) {
             return Ok(());
         }
-        let target = self.compactor.target();
+        let (target, mark) = (self.compactor.target(), self.compactor.unsaved_mark());
         let is_low_on_space = self.shared.is_low_on_space.load(Ordering::Relaxed);
         let result = self.begin().and_then(|_guard| {
             let step = compact::step(self.conn, target).and_then(|compacted| {
+                mark.map(|mark| compact::save_mark(self.conn, mark)).transpose()?;
                 let can_shrink = !is_low_on_space && compact::shrink_file(self.conn)?;
                 Ok(compact::StepOutcome { compacted, can_shrink })
             });

@@ -1,7 +1,6 @@
 //! A test harness with a backend, a real store and a pump.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use fp_base::{ClusterName, ClusterScope, Gr, Identity, Revision, Segment};
@@ -39,7 +38,6 @@ pub async fn harnesses(ring_bytes_max: usize) -> [Harness; 2] {
         n_readers: 2,
         ring_bytes_max: 1 << 20,
         compact_interval: None,
-        compact_keep: Duration::ZERO,
         compact_keep_revisions: 0,
     };
     let sqlite = SqliteStore::open(&dir.path().join("db"), tuning).expect("a new database opens");

@@ -5,13 +5,11 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use fp_base::Revision;
 use fp_store::{ListQuery, Row, Store};
-use fp_store_etcd::{EtcdStore, Servers};
+use fp_store_etcd::{COMPACTION_KEYS, EtcdStore, Servers};
 use fp_store_sql::{Tally, Usage};
 
 /// The number of rows per page.
 const PAGE_ROWS: usize = 500;
-/// The key that compactors use to coordinate. It is not part of the store's data.
-const COMPACT_KEY: &str = "compact_rev_key";
 
 /// A view at a fixed revision. It holds no locks, so reads fail if that revision is compacted.
 pub struct EtcdSnapshot {
@@ -33,10 +31,11 @@ impl EtcdSnapshot {
     }
 
     pub async fn count(&self, prefix: &str) -> Result<u64> {
-        let n = self.store.count(prefix, self.head).await?;
-        let has_compact_key = COMPACT_KEY.starts_with(prefix)
-            && self.store.get(COMPACT_KEY, self.head).await?.is_some();
-        Ok(n - u64::from(has_compact_key))
+        let mut n = self.store.count(prefix, self.head).await?;
+        for key in COMPACTION_KEYS.iter().filter(|key| key.starts_with(prefix)) {
+            n -= u64::from(self.store.get(key, self.head).await?.is_some());
+        }
+        Ok(n)
     }
 
     pub async fn page(&self, prefix: &str, after: &str) -> Result<Vec<Row>> {
@@ -47,7 +46,7 @@ impl EtcdSnapshot {
             let page = self.store.list(query).await.context("cannot read from etcd")?;
             let Some(last) = page.rows.last() else { return Ok(Vec::new()) };
             after = last.key.to_string();
-            let is_data = |row: &Row| &*row.key != COMPACT_KEY;
+            let is_data = |row: &Row| !COMPACTION_KEYS.contains(&&*row.key);
             let rows: Vec<_> = page.rows.into_iter().filter(is_data).collect();
             if !rows.is_empty() {
                 return Ok(rows);

@@ -98,7 +98,6 @@ async fn the_endpoint_over_sqlite_conforms() {
             n_readers: 2,
             ring_bytes_max: 1 << 20,
             compact_interval: None,
-            compact_keep: Duration::from_secs(600),
             compact_keep_revisions: 1000,
         };
         SqliteStore::open(&dir.path().join(name), tuning).expect("open")

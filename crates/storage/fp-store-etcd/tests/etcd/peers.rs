@@ -58,6 +58,22 @@ async fn peers_share_compaction() {
     assert!(to > 0);
 }
 
+#[tokio::test]
+async fn compacts_at_startup_to_an_old_mark() {
+    let server = Etcd::start(&[]);
+    let earlier = EtcdStore::open(servers(&server.url()), None).await.expect("open");
+    put(&earlier, "/a", "0").await;
+    let mark = put(&earlier, "compact_mark_ms", "1000").await;
+    let interval = Some(Duration::from_secs(3600));
+    let store = EtcdStore::open(servers(&server.url()), interval).await.expect("open");
+    let done = async {
+        while store.compacted().await.expect("compacted") != mark {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, done).await.expect("compaction should run in time");
+}
+
 /// A key that was created and deleted leaves nothing to compare, so its range counts as unchanged.
 /// A key that was deleted and recreated counts as a change.
 #[tokio::test]

@@ -12,14 +12,14 @@ use crate::store::{VALUE_BYTES, open_with, put};
 const WRITES_PER_SEC: u32 = 1_000;
 const KEYS: usize = 10_000;
 const CALLERS: u32 = 8;
-/// How much history compaction keeps. It runs twice per period.
+/// How often compaction runs, and how much history it keeps at least.
 const RETENTION: Duration = Duration::from_secs(60);
 
 pub async fn run(dir: &Path, time: Duration) {
     for (compacts, time) in [(false, time / 5), (true, time)] {
         let dir = tempfile::tempdir_in(dir).expect("a temporary directory");
         let path = dir.path();
-        let store = open_with(path, compacts.then_some(RETENTION / 2), RETENTION);
+        let store = open_with(path, compacts.then_some(RETENTION));
         let started = Instant::now();
         let callers = (0..CALLERS).map(|caller| {
             let store = store.clone();

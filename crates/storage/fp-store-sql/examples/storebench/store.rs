@@ -12,19 +12,14 @@ use fp_store_sql::{SqliteStore, Tuning};
 pub(crate) const VALUE_BYTES: usize = 1_000;
 
 pub(crate) fn open(dir: &Path) -> Arc<SqliteStore> {
-    open_with(dir, None, Duration::from_secs(600))
+    open_with(dir, None)
 }
 
-pub(crate) fn open_with(
-    dir: &Path,
-    compact_interval: Option<Duration>,
-    keep: Duration,
-) -> Arc<SqliteStore> {
+pub(crate) fn open_with(dir: &Path, compact_interval: Option<Duration>) -> Arc<SqliteStore> {
     let tuning = Tuning {
         n_readers: 2,
         ring_bytes_max: 32 << 20,
         compact_interval,
-        compact_keep: keep,
         compact_keep_revisions: 1000,
     };
     SqliteStore::open(&dir.join("state.db"), tuning).expect("open")

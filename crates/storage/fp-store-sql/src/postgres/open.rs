@@ -15,6 +15,7 @@ use super::session::{ConnectError, connect, dial};
 use super::settle;
 use super::sql::{Sql, text};
 use super::tls::Connector;
+use crate::compact::{READ_MARK, SavedMark};
 
 /// How long to wait for the server to come up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,6 +62,7 @@ pub(crate) struct OpenDatabase {
     pub(crate) sequence: u32,
     pub(crate) head: Revision,
     pub(crate) compacted: Revision,
+    pub(crate) mark: Option<SavedMark>,
 }
 
 pub(crate) async fn open(dsn: Dsn) -> Result<OpenDatabase, PostgresError> {
@@ -76,7 +78,9 @@ pub(crate) async fn open(dsn: Dsn) -> Result<OpenDatabase, PostgresError> {
         SchemaError::Postgres(e) => set_up(e),
     })?;
     let (head, compacted) = settled_head(&client, sequence, &redacted).await?;
-    Ok(OpenDatabase { dsn: Arc::new(dsn), tls, sequence, head, compacted })
+    let mark = client.query_opt(READ_MARK, &[]).await.map_err(set_up)?;
+    let mark = mark.map(|row| SavedMark::new(row.get(0), row.get(1)));
+    Ok(OpenDatabase { dsn: Arc::new(dsn), tls, sequence, head, compacted, mark })
 }
 
 fn set_up_error(redacted: &str, e: &tokio_postgres::Error) -> PostgresError {

@@ -6,6 +6,7 @@
 //!   rejected it. After any other error its outcome is unknown.
 //! - Only settled revisions are published to watchers.
 
+mod compaction;
 mod error;
 mod finish;
 
@@ -20,14 +21,15 @@ use tokio::time::timeout;
 use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 
+use self::compaction::compact_step;
 use self::error::{CommitError, SessionError};
-use self::finish::{GrantedLease, classify_commit_error, finish};
+use self::finish::{GrantedLease, finish};
 use super::plan::{self, Plan, ResolvedPlan, StoredState};
 use super::session::{Session, not_connected};
 use super::settle::{self, PendingGap, n_without_gap};
 use super::shared::{Shared, bound, log_row, newest_row, range_end};
 use super::sql::Sql;
-use crate::compact::{self, CompactionPolicy, Compactor, STEP_ROWS};
+use crate::compact::{self, CompactionPolicy, Compactor, SavedMark};
 use crate::expiry::{EXPIRE_MAX, EXPIRE_RETRY, ExpiryQueue};
 use crate::queue::{Batching, QueuedWrite, batching_after};
 use crate::record::{self, Job, LeaseRow, expire_lease_txn};
@@ -55,6 +57,7 @@ pub(crate) struct WriterInit {
     pub(crate) sequence: u32,
     pub(crate) head: Revision,
     pub(crate) compacted: Revision,
+    pub(crate) mark: Option<SavedMark>,
     pub(crate) policy: CompactionPolicy,
     /// Notified after each commit.
     pub(crate) committed: Arc<Notify>,
@@ -99,7 +102,7 @@ pub(crate) async fn run(shared: Arc<Shared>, init: WriterInit) {
         next_poll: now,
         expiry: ExpiryQueue::default(),
         leases_loaded: false,
-        compactor: Compactor::new(init.policy, init.compacted, now),
+        compactor: Compactor::new(init.policy, init.compacted, init.mark, now),
         batching: batching_after(0, Duration::ZERO),
         committed: init.committed,
         checked: None,
@@ -623,8 +626,8 @@ impl PostgresWriter {
         if !self.compactor.step_is_due(now) {
             return;
         }
-        let target = self.compactor.target().0;
-        let stepped = match timeout(STEP_TIMEOUT, compact_step(session, target)).await {
+        let step = compact_step(session, self.compactor.target().0, self.compactor.unsaved_mark());
+        let stepped = match timeout(STEP_TIMEOUT, step).await {
             Ok(Ok(compacted)) => Ok(compacted),
             Ok(Err(failure)) => {
                 roll_back(session).await;
@@ -651,35 +654,6 @@ impl PostgresWriter {
             }
         }
     }
-}
-
-/// Compacts one step towards `target` and returns the new compact revision. Like kine, it uses the
-/// compact row to detect concurrent compactions.
-async fn compact_step(session: &Session, target: i64) -> Result<i64, CommitError> {
-    let client = &session.client;
-    client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
-    client.query(session.sql(Sql::Lock), &[]).await?;
-    let from: i64 = client.query_one(session.sql(Sql::Compacted), &[]).await?.get(0);
-    if from >= target {
-        client.batch_execute("ROLLBACK").await?;
-        return Ok(from);
-    }
-    let page =
-        client.query_one(session.sql(Sql::CompactStep), &[&from, &target, &STEP_ROWS]).await?;
-    let (n_rows, last): (i64, Option<i64>) = (page.get(0), page.get(1));
-    let reached = last.filter(|_| n_rows == STEP_ROWS).unwrap_or(target);
-    let moved = client.execute(session.sql(Sql::SetCompacted), &[&from, &reached]).await?;
-    if moved == 0 {
-        // Another server compacted in the meantime. The next step starts from its revision.
-        client.batch_execute("ROLLBACK").await?;
-        return Ok(from);
-    }
-    client.execute(session.sql(Sql::DeleteSpans), &[&reached]).await?;
-    if reached == target {
-        client.execute(session.sql(Sql::DeleteLeased), &[]).await?;
-    }
-    client.batch_execute("COMMIT").await.map_err(|e| classify_commit_error(&e))?;
-    Ok(reached)
 }
 
 /// Rolls back any open transaction. If that fails, the connection is lost, which also aborts the

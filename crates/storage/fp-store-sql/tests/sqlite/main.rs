@@ -24,13 +24,7 @@ use parking_lot::Mutex;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn tuning(ring_bytes_max: usize) -> Tuning {
-    Tuning {
-        n_readers: 2,
-        ring_bytes_max,
-        compact_interval: None,
-        compact_keep: Duration::from_secs(600),
-        compact_keep_revisions: 1000,
-    }
+    Tuning { n_readers: 2, ring_bytes_max, compact_interval: None, compact_keep_revisions: 1000 }
 }
 
 fn open(path: &Path) -> Arc<SqliteStore> {
