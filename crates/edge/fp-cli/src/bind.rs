@@ -11,6 +11,7 @@ use crate::flags::Flags;
 use crate::session::Session;
 use crate::streams::Streams;
 use crate::wait::Deadline;
+use crate::why;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -50,7 +51,15 @@ pub fn run(
         .create::<Binding>(workspace.path(), API_BINDINGS, &object)
         .map_err(|e| anyhow!("failed to create APIBinding: {e}"))?;
     writeln!(streams.out, "apibinding {name} created. Waiting to successfully bind ...")?;
-    let bound = binding::wait_until_bound(client, workspace.path(), name, Deadline::after(timeout));
+    let deadline = Deadline::after(timeout);
+    let bound = why::poll_and_explain(
+        session,
+        (API_BINDINGS, name),
+        deadline,
+        Binding::is_bound,
+        streams.err,
+    )
+    .and_then(|binding| binding.check_bound(deadline));
     if decide_later {
         bound
             .and_then(|()| binding::update_claims(client, workspace.path(), name, plan))

@@ -40,6 +40,19 @@ pub struct Binding {
     pub status: BindingStatus,
 }
 
+impl Binding {
+    pub fn is_bound(&self) -> bool {
+        self.status.progress.phase == "Bound"
+    }
+
+    /// Fails with the failing conditions if a wait has ended before the binding was bound.
+    pub fn check_bound(&self, waited: Deadline) -> anyhow::Result<()> {
+        let (name, status) = (&self.metadata.name, self.status.progress.describe());
+        ensure!(self.is_bound(), "could not bind {name}: timed out after {waited} {status}");
+        Ok(())
+    }
+}
+
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BindingSpec {
@@ -127,23 +140,6 @@ pub fn object(name: &str, path: &ClusterPath, export: &str, claims: &[Claim]) ->
         "metadata": { "name": name },
         "spec": spec,
     })
-}
-
-/// Waits until a binding is bound. On a timeout, the error lists its failing conditions.
-pub fn wait_until_bound(
-    client: &Client,
-    workspace: &ClusterPath,
-    name: &str,
-    deadline: Deadline,
-) -> anyhow::Result<()> {
-    let is_bound = |binding: &Binding| binding.status.progress.phase == "Bound";
-    let binding = deadline.poll(|| client.get(workspace, API_BINDINGS, name), is_bound)?;
-    ensure!(
-        is_bound(&binding),
-        "could not bind {name}: timed out after {deadline} {}",
-        binding.status.progress.describe()
-    );
-    Ok(())
 }
 
 /// Replaces the claims of a binding. `plan` receives the claims of the export and of the binding.

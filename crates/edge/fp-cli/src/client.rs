@@ -62,6 +62,10 @@ impl Error {
         matches!(self, Error::Status { code, .. } if *code == StatusCode::FORBIDDEN)
     }
 
+    pub fn is_too_many_requests(&self) -> bool {
+        matches!(self, Error::Status { code, .. } if *code == StatusCode::TOO_MANY_REQUESTS)
+    }
+
     pub fn is_conflict(&self) -> bool {
         matches!(self, Error::Status { reason, .. } if reason == "Conflict")
     }
@@ -76,6 +80,7 @@ impl Error {
 pub struct Resource(pub &'static str, pub &'static str, pub &'static str);
 
 /// A client for all workspaces of one server.
+#[derive(Clone)]
 pub struct Client {
     connection: Connection,
     resolver: HostResolver,
@@ -87,6 +92,7 @@ pub struct Client {
     host_header: Option<String>,
     /// The scheme, host and port from the kubeconfig, for error messages.
     display_origin: String,
+    accept: &'static str,
 }
 
 /// The credentials in use. The agent holds the client certificate and the open connections, so a
@@ -121,8 +127,38 @@ impl Client {
             session: RefCell::new(connection.plugin.is_none().then(|| Rc::new(session))),
             origin: format!("{scheme}://{host}:{port}"),
             host_header,
+            accept: "application/json",
             display_origin: format!("{scheme}://{}:{port}", authority.host()),
         })
+    }
+
+    /// Returns a client that acts as another user.
+    pub fn impersonating(&self, user: &str, groups: &[&str]) -> Self {
+        let mut client = self.clone();
+        let headers = &mut client.connection.headers;
+        headers.retain(|(name, _)| !name.starts_with("Impersonate-"));
+        headers.push(("Impersonate-User".into(), user.into()));
+        headers.extend(groups.iter().map(|group| ("Impersonate-Group".into(), (*group).into())));
+        client
+    }
+
+    /// Returns a client whose lists only contain the objects' metadata.
+    pub fn metadata_only(&self) -> Self {
+        Self {
+            accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1",
+            ..self.clone()
+        }
+    }
+
+    /// Gets any path in a workspace, or posts `body` to it.
+    pub fn send_json<T: DeserializeOwned>(
+        &self,
+        cluster: &ClusterPath,
+        path: &str,
+        body: Option<&serde_json::Value>,
+    ) -> Result<T, Error> {
+        let verb = if body.is_some() { "Post" } else { "Get" };
+        self.request(verb, &cluster_path(cluster, path), body.map(ToString::to_string), None)
     }
 
     /// Gets an object, or lists the resource if `name` is empty.
@@ -169,8 +205,7 @@ impl Client {
         Ok(())
     }
 
-    /// Returns the number of API groups or versions that a workspace serves at `path`. As in
-    /// client-go's discovery, error messages are based on the status code.
+    /// Returns the number of API groups or versions that a workspace serves at `path`.
     pub fn discover(&self, cluster: &ClusterPath, path: &str) -> Result<usize, Error> {
         #[derive(Deserialize)]
         struct Groups {
@@ -179,7 +214,7 @@ impl Client {
             #[serde(default)]
             versions: Vec<serde::de::IgnoredAny>,
         }
-        let found: Groups = self.request("Get", &cluster_path(cluster, path), None, None)?;
+        let found: Groups = self.send_json(cluster, path, None)?;
         Ok(found.groups.len() + found.versions.len())
     }
 
@@ -244,7 +279,7 @@ impl Client {
             session.token.iter().map(|t| ("Authorization".to_owned(), format!("Bearer {t}")));
         let headers = self.connection.headers.iter().cloned().chain(host).chain(token);
         let request = Request::builder().method(verb.to_uppercase().as_str()).uri(url);
-        let request = request.header(header::ACCEPT, "application/json");
+        let request = request.header(header::ACCEPT, self.accept);
         let request = headers.fold(request, |r, (k, v)| r.header(k, v));
         match body {
             None => session.agent.run(request.body(())?),
@@ -305,7 +340,7 @@ fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// Converts an unsuccessful response into an error. For a resource request, this uses the server's
+/// Converts an unsuccessful response into an error. This uses the server's
 /// Status if there is one. Otherwise it uses client-go's message for the status code (apimachinery
 /// `api/errors`, `NewGenericServerResponse`).
 fn status_error(
@@ -322,7 +357,7 @@ fn status_error(
         reason: String,
     }
     let status: Status = serde_json::from_slice(body).unwrap_or_default();
-    if requested.is_some() && status.kind == "Status" && !status.message.is_empty() {
+    if status.kind == "Status" && !status.message.is_empty() {
         return Error::Status { code, reason: status.reason, message: status.message };
     }
     let body_text = String::from_utf8_lossy(body);
@@ -421,12 +456,7 @@ mod tests {
         for (code, body, requested, expected) in [
             (409, status, Some((workspaces, "")), "workspaces.tenancy.kcp.io \"a\" already exists"),
             (404, "404 page not found", None, "the server could not find the requested resource"),
-            (
-                404,
-                r#"{"kind":"Status","message":"other"}"#,
-                None,
-                "the server could not find the requested resource",
-            ),
+            (404, r#"{"kind":"Status","message":"other"}"#, None, "other"),
             (
                 404,
                 "404 page not found",

@@ -17,6 +17,7 @@ pub enum Command {
     RejectClaim,
     Snapshot,
     Quickstart,
+    Why,
     Help,
     Version,
 }
@@ -74,7 +75,7 @@ pub const CONNECTION: &[Flag] = &[
         long: "namespace",
         short: Some('n'),
         kind: FlagKind::Text,
-        help: "ignored; workspaces are not namespaced",
+        help: "namespace of the object, for `kubectl kcp why`",
     },
     string_flag("server", "address and port of the server"),
     string_flag("token", "bearer token"),
@@ -171,6 +172,12 @@ const QUICKSTART: &[Flag] = &[
     string_flag("tree-count", "workspaces: number of workspaces (default 50)"),
     string_flag("tree-seed", "workspaces: seed for the shape of the tree (default: random)"),
 ];
+const WHY: &[Flag] = &[
+    string_flag("verb", "explain the permission for this verb instead of the object's state"),
+    string_flag("subresource", "subresource that the verb applies to, such as status"),
+    string_flag("as", "explain this user's permission; you must be allowed to impersonate them"),
+    list_flag("as-group", "groups of that user"),
+];
 
 pub fn command_flags(command: Command) -> &'static [Flag] {
     match command {
@@ -183,6 +190,7 @@ pub fn command_flags(command: Command) -> &'static [Flag] {
         Command::AcceptClaim | Command::RejectClaim => DECIDE_CLAIM,
         Command::Snapshot => SNAPSHOT,
         Command::Quickstart => QUICKSTART,
+        Command::Why => WHY,
         Command::Group(_) | Command::GetClaims | Command::Help | Command::Version => &[],
     }
 }
@@ -213,6 +221,7 @@ pub fn group_member(group: &str, word: &str) -> Option<Command> {
         ("kcp", "claims") => Command::Group("kcp claims"),
         ("kcp", "crd") => Command::Group("kcp crd"),
         ("kcp", "quickstart") => Command::Quickstart,
+        ("kcp", "why") => Command::Why,
         ("kcp", "help") => Command::Help,
         ("kcp bind", "apiexport") => Command::Bind,
         ("kcp claims", "get") => Command::Group("kcp claims get"),

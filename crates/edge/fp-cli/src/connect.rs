@@ -77,7 +77,7 @@ fn go_error_text(error: &io::Error) -> String {
 }
 
 const NO_CONFIG_MESSAGE: &str =
-    "no configuration has been provided, try setting KUBERNETES_MASTER environment variable";
+    "no configuration has been provided, set KUBECONFIG or pass --kubeconfig";
 
 /// Combines the kubeconfig and flags into connection settings.
 pub fn resolve(config: &Kubeconfig, flags: &Flags) -> Result<Connection, Error> {

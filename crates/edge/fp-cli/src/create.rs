@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
-use fp_base::ClusterPath;
 use serde_json::{Value, json};
 
-use crate::client::Client;
 use crate::session::{self, Reference, Session, WORKSPACES, Workspace};
 use crate::streams::Streams;
 use crate::wait::Deadline;
-use crate::{context, enter, selector};
+use crate::{context, enter, selector, why};
 
 const READY_WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -53,7 +51,9 @@ pub fn run(session: &Session<'_>, name: &str, streams: &mut Streams<'_>) -> anyh
     }
     if !ready {
         let deadline = Deadline::after(READY_WAIT_MAX);
-        workspace = wait_until_ready(&session.client, parent.path(), name, deadline)?;
+        let (object, err) = ((WORKSPACES, name), &mut *streams.err);
+        workspace = why::poll_and_explain(session, object, deadline, Workspace::is_ready, err)?;
+        workspace.check_ready(deadline)?;
     }
     writeln!(streams.out, "{title} is ready to use.")?;
 
@@ -109,23 +109,6 @@ fn check_type(
         );
     }
     Ok(())
-}
-
-/// Waits until a workspace is ready. On a timeout, the error lists its failing conditions.
-pub fn wait_until_ready(
-    client: &Client,
-    parent: &ClusterPath,
-    name: &str,
-    deadline: Deadline,
-) -> anyhow::Result<Workspace> {
-    let workspace =
-        deadline.poll(|| session::get_workspace(client, parent, name), Workspace::is_ready)?;
-    ensure!(
-        workspace.is_ready(),
-        "workspace {name:?} is not ready after {deadline} {}",
-        workspace.status.describe()
-    );
-    Ok(workspace)
 }
 
 #[cfg(test)]

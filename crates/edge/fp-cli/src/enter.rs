@@ -6,24 +6,28 @@
 //! contents.
 
 use std::io::Write;
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use fp_base::ClusterPath;
 
 use crate::binding::{API_BINDINGS, Binding, Claim};
-use crate::client::Client;
+use crate::client::{Client, Error};
 use crate::kubeconfig::{ConfigEntry, Edit, Kubeconfig, Section};
 use crate::path::{self, Destination, ResolvedPath, WorkspaceUrl};
 use crate::session::{self, List, Reference, Session};
 use crate::streams::Streams;
+use crate::wait::Deadline;
+
+const HOME_WAIT_MAX: Duration = Duration::from_secs(30);
 
 const CURRENT: &str = "workspace.kcp.io/current";
 const PREVIOUS: &str = "workspace.kcp.io/previous";
 
 const LEGACY_NOTE: &str = "Note: Using 'root:' to define an absolute path is no longer supported. Instead, use \
     ':root' to specify an absolute path.";
-const HOME_NOTE: &str = "Note: 'kubectl ws' now matches 'cd' semantics: go to home workspace. 'kubectl ws -' to go \
-    back. 'kubectl ws .' to print current workspace.";
+const HOME_NOTE: &str = "Note: This is your home workspace. 'kubectl ws -' goes back, 'kubectl ws :root' goes to root, \
+    and 'kubectl ws .' prints the current workspace.";
 
 /// Enters the workspace at the path `input`, or the home workspace if `input` is empty.
 pub fn run(
@@ -105,13 +109,19 @@ fn current_context(config: &Kubeconfig) -> anyhow::Result<ConfigEntry> {
 /// `~` in `root`.
 fn home_path(client: &Client) -> anyhow::Result<ClusterPath> {
     let root = ClusterPath::parse("root").expect("a valid path");
-    match session::get_workspace(client, &root, "~") {
+    // The server responds with 429 while it creates the workspace.
+    let fetch = || anyhow::Ok(session::get_workspace(client, &root, "~"));
+    let is_done = |got: &Result<_, Error>| !got.as_ref().is_err_and(Error::is_too_many_requests);
+    match Deadline::after(HOME_WAIT_MAX).poll(fetch, is_done)? {
         Ok(home) => match WorkspaceUrl::parse(&home.spec.url) {
             Some(url) => Ok(url.path().clone()),
             None => bail!("invalid home workspace URL {:?}", home.spec.url),
         },
-        Err(error @ crate::client::Error::Status { .. }) => {
-            bail!("no home workspace to go to: {error}")
+        Err(error @ Error::Status { .. }) => {
+            bail!(
+                "no home workspace to go to: {error}\n\
+                 Use \"kubectl ws .\" to print the current workspace, or \"kubectl ws :root\" to go to root."
+            )
         }
         Err(error) => Err(error.into()),
     }
@@ -233,22 +243,21 @@ fn claim_warnings(bindings: &[Binding]) -> String {
             let specified =
                 binding.spec.permission_claims.iter().rfind(|c| c.same_resource(exported));
             let claim = exported.display_name();
-            if specified.is_none() {
+            let Some(specified) = specified else {
                 out.push_str(&format!(
                     "Warning: claim for {claim} exported but not specified on APIBinding {name}\n\
-                     Add this claim to the APIBinding's Spec.\n"
+                     To accept or reject it, see: kubectl kcp why apibinding {name}\n"
                 ));
-            }
-            if !specified.is_some_and(|c| c.state == "Accepted" || c.state == "Rejected") {
+                continue;
+            };
+            if specified.state != "Accepted" && specified.state != "Rejected" {
                 out.push_str(&format!(
                     "Warning: claim for {claim} specified on APIBinding {name} but not accepted or rejected.\n"
                 ));
             }
-            if specified.is_none_or(|c| c.verb_set() != exported.verb_set()) {
-                let list = |claim: Option<&Claim>| {
-                    claim.map(|c| Vec::from_iter(c.verb_set()).join(",")).unwrap_or_default()
-                };
-                let (actual, expected) = (list(specified), list(specified.map(|_| exported)));
+            if specified.verb_set() != exported.verb_set() {
+                let list = |claim: &Claim| Vec::from_iter(claim.verb_set()).join(",");
+                let (actual, expected) = (list(specified), list(exported));
                 out.push_str(&format!(
                     "Warning: allowed verbs ({actual}) on claim for {claim} on APIBinding {name} do not match \
                      expected verbs ({expected}).\n"

@@ -15,6 +15,8 @@ use crate::commands::{Command, EntryPoint, Flag, FlagKind, all_flags, group_memb
 #[derive(Debug)]
 pub struct Invocation {
     pub command: Command,
+    /// The command that `--help` describes.
+    pub topic: Command,
     pub flags: Flags,
     pub args: Vec<String>,
 }
@@ -94,6 +96,8 @@ pub enum Error {
     UnexpectedArgs(Vec<String>),
     #[error("unknown command {0:?} for {1:?}")]
     UnknownCommand(String, &'static str),
+    #[error("unknown command {0:?} for \"kubectl ws\"; use \"kubectl {1} workspace\"")]
+    KubectlCommand(String, &'static str),
     #[error("invalid argument {value:?} for \"--{flag}\" flag: must be {expected}")]
     Value { flag: &'static str, value: String, expected: &'static str },
 }
@@ -105,57 +109,90 @@ pub fn find_subcommand(words: &[String]) -> Option<Command> {
 
 /// Parses a command line.
 pub fn parse(entry: EntryPoint, words: &[String]) -> Result<Invocation, Error> {
-    let mut command = match entry {
+    let (Invocation { command, topic, flags, mut args }, result) = parse_partial(entry, words);
+    result?;
+    // `claims get` requires the word `apibinding`, so users also type it here.
+    if matches!(command, Command::AcceptClaim | Command::RejectClaim)
+        && args.len() == 2
+        && args[0] == "apibinding"
+    {
+        args.remove(0);
+    }
+    let has_subcommand = find_subcommand(words) == Some(Command::Use);
+    let command = match command {
+        _ if flags.is_enabled("help") => Command::Help,
+        _ if flags.is_enabled("version") => Command::Version,
+        Command::Use if args.len() > 1 => return Err(too_many_paths(&args)),
+        Command::Use if has_subcommand && args.is_empty() => Command::Help,
+        Command::Create if args.len() != 1 => return Err(Error::OneArg(args.len())),
+        Command::Bind
+        | Command::GetClaims
+        | Command::AcceptClaim
+        | Command::RejectClaim
+        | Command::CreateContext
+            if args.len() > 1 =>
+        {
+            return Err(Error::OneArg(args.len()));
+        }
+        Command::Snapshot | Command::Quickstart | Command::Current | Command::Tree
+            if !args.is_empty() =>
+        {
+            return Err(Error::UnexpectedArgs(args));
+        }
+        other => other,
+    };
+    Ok(Invocation { command, topic, flags, args })
+}
+
+/// The Go plugin prints its help and succeeds here, which hides mistakes such as `ws delete acme`.
+fn too_many_paths(args: &[String]) -> Error {
+    match args[0].as_str() {
+        "delete" | "remove" | "rm" => Error::KubectlCommand(args[0].clone(), "delete"),
+        "get" | "list" | "ls" => Error::KubectlCommand(args[0].clone(), "get"),
+        _ => Error::OneArg(args.len()),
+    }
+}
+
+/// Parses words up to the first error, without checking the number of arguments.
+pub fn parse_partial(entry: EntryPoint, words: &[String]) -> (Invocation, Result<(), Error>) {
+    let command = match entry {
         EntryPoint::Workspace => Command::Use,
         EntryPoint::Create => Command::Create,
         EntryPoint::Kcp => Command::Group("kcp"),
     };
-    let mut expects_subcommand = entry == EntryPoint::Workspace;
-    let mut has_subcommand = entry == EntryPoint::Create;
-    let mut flags = Flags::default();
-    let mut args = Vec::new();
+    let mut invocation =
+        Invocation { command, topic: command, flags: Flags::default(), args: Vec::new() };
+    let result = parse_words(&mut invocation, words);
+    (invocation, result)
+}
+
+fn parse_words(invocation: &mut Invocation, words: &[String]) -> Result<(), Error> {
+    let Invocation { command, topic, flags, args } = invocation;
+    let mut expects_subcommand = *command == Command::Use;
     let mut rest = words.iter();
     while let Some(word) = rest.next() {
         if word == "--" {
             args.extend(rest.cloned());
             break;
         } else if let Some(long) = word.strip_prefix("--") {
-            parse_long(command, long, &mut rest, &mut flags)?;
+            parse_long(*command, long, &mut rest, flags)?;
         } else if word.len() > 1 && word.starts_with('-') {
-            parse_short(command, &word[1..], &mut rest, &mut flags)?;
-        } else if let Command::Group(group) = command {
-            command = group_member(group, word)
+            parse_short(*command, &word[1..], &mut rest, flags)?;
+        } else if let Command::Group(group) = *command {
+            *command = group_member(group, word)
                 .ok_or_else(|| Error::UnknownCommand(word.clone(), group))?;
-            expects_subcommand = command == Command::Use;
+            expects_subcommand = *command == Command::Use;
         } else if let Some(sub) = subcommand(word).filter(|_| expects_subcommand) {
-            (command, expects_subcommand, has_subcommand) = (sub, false, true);
+            (*command, expects_subcommand) = (sub, false);
         } else {
             expects_subcommand = false;
             args.push(word.clone());
         }
-    }
-    if flags.is_enabled("help") {
-        command = Command::Help;
-    } else if flags.is_enabled("version") {
-        command = Command::Version;
-    }
-    let command = match command {
-        Command::Create if args.len() != 1 => return Err(Error::OneArg(args.len())),
-        Command::Bind | Command::GetClaims | Command::AcceptClaim | Command::RejectClaim
-            if args.len() > 1 =>
-        {
-            return Err(Error::OneArg(args.len()));
+        if *command != Command::Help {
+            *topic = *command;
         }
-        Command::Snapshot | Command::Quickstart if !args.is_empty() => {
-            return Err(Error::UnexpectedArgs(args));
-        }
-        // The Go plugins' RunE functions print the help text if the number of arguments is wrong.
-        Command::Use if args.len() > 1 || (has_subcommand && args.is_empty()) => Command::Help,
-        Command::CreateContext if args.len() > 1 => Command::Help,
-        Command::Current | Command::Tree if !args.is_empty() => Command::Help,
-        other => other,
-    };
-    Ok(Invocation { command, flags, args })
+    }
+    Ok(())
 }
 
 fn parse_long<'a>(
@@ -249,7 +286,13 @@ mod tests {
         ws("-", expect![[r#"Use {} ["-"]"#]]);
         ws("..:a --short", expect![[r#"Use {"short": "true"} ["..:a"]"#]]);
         ws("--short=0 :", expect![[r#"Use {"short": "false"} [":"]"#]]);
-        ws("a use", expect![[r#"Help {} ["a", "use"]"#]]);
+        ws("a use", expect!["Error: accepts 1 arg(s), received 2"]);
+        ws(
+            "delete a",
+            expect![[
+                r#"Error: unknown command "delete" for "kubectl ws"; use "kubectl delete workspace""#
+            ]],
+        );
         ws("use", expect!["Help {} []"]);
         ws("cd a -v 9 -n x", expect![[r#"Use {"namespace": "x", "v": "9"} ["a"]"#]]);
         ws("tree -f --wide", expect![[r#"Tree {"full": "true", "wide": "true"} []"#]]);

@@ -192,6 +192,11 @@ impl Kubeconfig {
         })
     }
 
+    pub fn names(&self, section: Section) -> Vec<String> {
+        let all = self.documents().flat_map(|(_, document)| items(document, section));
+        all.map(|item| scalar_text(item.get("name"))).collect()
+    }
+
     /// Writes an edit. Each file is locked, reloaded and replaced atomically. The file with the
     /// current context is written last, so that it never refers to a missing entry.
     pub fn commit(&self, edit: &Edit) -> Result<(), Error> {

@@ -14,11 +14,13 @@ mod claims;
 mod client;
 mod columns;
 mod commands;
+mod complete;
 mod connect;
 mod context;
 mod create;
 mod credential;
 mod decision;
+mod discovery;
 mod enter;
 mod exec;
 mod flags;
@@ -32,6 +34,7 @@ mod snapshot;
 mod streams;
 mod tree;
 mod wait;
+mod why;
 
 use std::io::{self, Write};
 
@@ -43,9 +46,17 @@ use crate::streams::Streams;
 const CREATE_DEPRECATED: &str = "Command \"create\" is deprecated, install the 'kubectl create workspace' plugin \
     instead, compare https://docs.kcp.io/kcp/latest/setup/kubectl-plugin/.";
 
-/// Returns whether `binary_name` is the name of a plugin.
+/// The prefix of the programs that kubectl runs to complete a plugin's arguments.
+const COMPLETER_PREFIX: &str = "kubectl_complete-";
+
+/// Returns whether `binary_name` is the name of a plugin, or of its completion program.
 pub fn is_plugin(binary_name: &str) -> bool {
     plugin(binary_name).is_some()
+}
+
+/// Returns the help for all commands of a plugin.
+pub fn manual(binary_name: &str) -> Option<String> {
+    plugin(binary_name).map(help::manual)
 }
 
 /// Runs the plugin selected by `binary_name` (the file name of argv\[0\]). Returns the exit code: 0
@@ -69,15 +80,23 @@ pub fn run(binary_name: &str, args: &[String]) -> u8 {
 }
 
 fn plugin(binary_name: &str) -> Option<EntryPoint> {
-    match binary_name.rsplit('/').next().unwrap_or(binary_name) {
-        "kubectl-ws" | "kubectl-workspace" | "kubectl-workspaces" => Some(EntryPoint::Workspace),
-        "kubectl-create_workspace" | "kubectl-create-workspace" => Some(EntryPoint::Create),
-        "kubectl-kcp" => Some(EntryPoint::Kcp),
+    match binary_name.strip_prefix("kubectl-").or(binary_name.strip_prefix(COMPLETER_PREFIX))? {
+        "ws" | "workspace" | "workspaces" => Some(EntryPoint::Workspace),
+        "create_workspace" | "create-workspace" => Some(EntryPoint::Create),
+        "kcp" => Some(EntryPoint::Kcp),
         _ => None,
     }
 }
 
 fn execute(binary_name: &str, args: &[String], streams: &mut Streams<'_>) -> anyhow::Result<()> {
+    let completed = match args {
+        _ if binary_name.starts_with(COMPLETER_PREFIX) => Some(args),
+        [first, rest @ ..] if first == "__complete" => Some(rest),
+        _ => None,
+    };
+    if let Some((entry, words)) = plugin(binary_name).zip(completed) {
+        return Ok(complete::run(entry, words, streams.out)?);
+    }
     let (entry, args) = match (plugin(binary_name), args) {
         (Some(EntryPoint::Kcp), [word, rest @ ..])
             if commands::group_member("kcp", word) == Some(Command::Use) =>
@@ -118,8 +137,9 @@ fn execute(binary_name: &str, args: &[String], streams: &mut Streams<'_>) -> any
         Command::RejectClaim => claims::decide(&open()?, argument, State::Rejected, streams),
         Command::Snapshot => snapshot::run(flags, streams),
         Command::Quickstart => quickstart::run(&open()?, streams),
+        Command::Why => why::run(&open()?, &invocation.args, streams),
         Command::Help | Command::Group(_) => {
-            Ok(streams.out.write_all(help::text(entry).as_bytes())?)
+            Ok(streams.out.write_all(help::text(invocation.topic).as_bytes())?)
         }
         Command::Version => {
             let name = match entry {

@@ -11,10 +11,12 @@ use serde::Deserialize;
 use crate::client::{Client, Resource};
 use crate::connect;
 use crate::flags::Flags;
-use crate::kubeconfig::Kubeconfig;
+use crate::kubeconfig::{Kubeconfig, Section};
 use crate::path::{self, WorkspaceUrl};
+use crate::wait::Deadline;
 
 pub const WORKSPACES: Resource = Resource("tenancy.kcp.io", "v1alpha1", "workspaces");
+pub const LOGICAL_CLUSTERS: Resource = Resource("core.kcp.io", "v1alpha1", "logicalclusters");
 
 /// The state of one plugin invocation.
 pub struct Session<'a> {
@@ -31,6 +33,15 @@ impl Session<'_> {
         WorkspaceUrl::parse(&self.server).ok_or_else(|| {
             anyhow::anyhow!("current URL {:?} does not point to a workspace", self.server)
         })
+    }
+
+    /// Returns the namespace from the flags or the context.
+    pub fn namespace(&self) -> String {
+        let name =
+            self.flags.text("context").map_or_else(|| self.config.current_context(), Into::into);
+        let of_context = self.config.entry(Section::Contexts, &name).map(|c| c.text("namespace"));
+        let chosen = self.flags.text("namespace").map(Into::into).or(of_context);
+        chosen.filter(|name| !name.is_empty()).unwrap_or_else(|| "default".into())
     }
 }
 
@@ -62,7 +73,9 @@ pub fn home_dir() -> Option<String> {
 fn override_workspace(server: &str, workspace: &str) -> anyhow::Result<String> {
     let url = WorkspaceUrl::parse(server)
         .ok_or_else(|| anyhow::anyhow!("current URL {server:?} does not point to a workspace"))?;
-    match path::resolve(workspace, url.path()) {
+    // `kubectl ws` and `kubectl kcp bind` also take `root:acme` as an absolute path.
+    let colon = if workspace.starts_with("root:") { ":" } else { "" };
+    match path::resolve(&format!("{colon}{workspace}"), url.path()) {
         Ok(resolved) => Ok(url.with_path(resolved.path).to_string()),
         Err(path::Error::AboveRoot) => anyhow::bail!("cannot go above the root workspace"),
         Err(error) => Err(error.into()),
@@ -147,6 +160,13 @@ impl PhaseStatus {
 impl Workspace {
     pub fn is_ready(&self) -> bool {
         self.status.phase == "Ready"
+    }
+
+    /// Fails with the failing conditions if a wait has ended before the workspace was ready.
+    pub fn check_ready(&self, waited: Deadline) -> anyhow::Result<()> {
+        let (name, status) = (&self.metadata.name, self.status.describe());
+        anyhow::ensure!(self.is_ready(), "workspace {name:?} is not ready after {waited} {status}");
+        Ok(())
     }
 
     pub fn type_name(&self) -> String {

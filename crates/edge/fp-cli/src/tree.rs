@@ -6,14 +6,12 @@ use anyhow::{Context as _, ensure};
 use fp_base::ClusterPath;
 use serde::Deserialize;
 
-use crate::client::{Client, Error, Resource};
+use crate::client::{Client, Error};
 use crate::columns::align;
 use crate::flags::Flags;
 use crate::path::WorkspaceUrl;
-use crate::session::{List, PhaseStatus, Session, WORKSPACES, Workspace};
+use crate::session::{LOGICAL_CLUSTERS, List, PhaseStatus, Session, WORKSPACES, Workspace};
 use crate::streams::Streams;
-
-const LOGICAL_CLUSTERS: Resource = Resource("core.kcp.io", "v1alpha1", "logicalclusters");
 
 /// Guards against cycles in the server's responses. No valid path is this deep.
 const DEPTH_MAX: usize = 128;

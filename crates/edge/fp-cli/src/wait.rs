@@ -19,6 +19,11 @@ impl Deadline {
         Self { started: Instant::now(), timeout }
     }
 
+    /// Returns a deadline that passes after `timeout`, or together with this one.
+    pub fn at_most(self, timeout: Duration) -> Self {
+        Self::after(timeout.min(self.remaining()))
+    }
+
     pub fn has_passed(self) -> bool {
         self.remaining().is_zero()
     }

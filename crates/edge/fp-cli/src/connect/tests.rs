@@ -97,13 +97,13 @@ fn rejects_invalid_settings() {
     check(
         "--context dangling",
         expect![
-            "Error: invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable"
+            "Error: invalid configuration: no configuration has been provided, set KUBECONFIG or pass --kubeconfig"
         ],
     );
     check(
         "--context empty",
         expect![
-            "Error: invalid configuration: no configuration has been provided, try setting KUBERNETES_MASTER environment variable"
+            "Error: invalid configuration: no configuration has been provided, set KUBECONFIG or pass --kubeconfig"
         ],
     );
     check("--user nope", expect![[r#"Error: auth info "nope" does not exist"#]]);

@@ -108,8 +108,6 @@ fn warns_about_pending_claims() {
         Warning: claim for things.x.io:h specified on APIBinding b but not accepted or rejected.
         Warning: allowed verbs (get) on claim for things.x.io:h on APIBinding b do not match expected verbs (*).
         Warning: claim for others.y.io exported but not specified on APIBinding b
-        Add this claim to the APIBinding's Spec.
-        Warning: claim for others.y.io specified on APIBinding b but not accepted or rejected.
-        Warning: allowed verbs () on claim for others.y.io on APIBinding b do not match expected verbs ().
+        To accept or reject it, see: kubectl kcp why apibinding b
     "#]].assert_eq(&claim_warnings(&bindings.items));
 }

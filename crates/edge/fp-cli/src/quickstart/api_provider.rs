@@ -109,7 +109,8 @@ fn bind(
 ) -> anyhow::Result<()> {
     let object = binding::object("cowboys", provider, "cowboys", &[]);
     let created = runner.create(consumer, API_BINDINGS, &object)?;
-    binding::wait_until_bound(runner.client, consumer, "cowboys", runner.deadline)?;
+    let fetch = || runner.client.get(consumer, API_BINDINGS, "cowboys");
+    runner.deadline.poll(fetch, binding::Binding::is_bound)?.check_bound(runner.deadline)?;
     let outcome = if created { "created and bound" } else { "already exists" };
     Ok(writeln!(runner.out, "  {} {outcome}", describe(&object))?)
 }

@@ -79,7 +79,10 @@ impl<'a> Runner<'a> {
         let mut object = create::workspace_object(name, Some(&kind), None);
         object["metadata"]["labels"] = json!({ LABEL: "true", PREFIX_LABEL: self.prefix });
         let created = self.create(parent, WORKSPACES, &object)?;
-        check_label(&create::wait_until_ready(self.client, parent, name, self.deadline)?)?;
+        let fetch = || crate::session::get_workspace(self.client, parent, name);
+        let workspace = self.deadline.poll(fetch, Workspace::is_ready)?;
+        workspace.check_ready(self.deadline)?;
+        check_label(&workspace)?;
         Ok(created)
     }
 
