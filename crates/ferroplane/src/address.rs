@@ -60,7 +60,7 @@ pub fn certificate_names(host: &str) -> Vec<String> {
 /// Builds the shard's URLs once the port is known.
 pub fn urls(options: &Options, host: &str, bound: SocketAddr) -> Urls {
     let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-    let external_address = format!("{host}:{}", bound.port());
+    let external_address = format!("{host}:{}", options.external_port.unwrap_or(bound.port()));
     let base =
         options.shard_base_url.clone().unwrap_or_else(|| format!("https://{external_address}"));
     let or_base = |url: &Option<String>| url.clone().unwrap_or_else(|| base.clone());
@@ -99,6 +99,27 @@ fn is_local(url: &str) -> bool {
 mod tests {
     use super::*;
     use crate::flags::{Args, command};
+
+    #[test]
+    fn external_hostname_may_have_a_port() {
+        let url = |name: &str| {
+            let flags = ["start", "--external-hostname", name];
+            let matches = command().try_get_matches_from(flags).expect("flags");
+            let (options, _) = Options::from_flags(&Args(&matches)).ok()?;
+            Some(urls(&options, &external_host(&options), SocketAddr::new(options.bind, 1)).base)
+        };
+        for (name, expected) in [
+            ("kcp.test", Some("https://kcp.test:1")),
+            ("kcp.test:443", Some("https://kcp.test:443")),
+            ("::1", Some("https://[::1]:1")),
+            ("[::1]:2", Some("https://[::1]:2")),
+            ("https://kcp.test", None),
+            ("kcp.test:99999", None),
+            ("a,b", None),
+        ] {
+            assert_eq!(url(name).as_deref(), expected, "{name}");
+        }
+    }
 
     #[test]
     fn allows_loopback_only_for_local_servers() {

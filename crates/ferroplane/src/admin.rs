@@ -4,11 +4,11 @@
 //! kcp only preserves the shard admin's token across restarts (`.admin-token-store`). We also
 //! preserve the tokens of `kcp-admin` and `user`, in a second file that kcp ignores.
 
+mod kubeconfig;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use fp_auth::User;
 use fp_auth::fixed::StaticTokens;
 use fp_auth::login::{TokenHash, hash_token};
@@ -17,11 +17,9 @@ use serde_json::{Value, json};
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 
+use self::kubeconfig::{KCP_ADMIN, SHARD_ADMIN, USER};
 use crate::root_dir::{self, read_if_exists, write_atomically};
 
-const SHARD_ADMIN: &str = "shard-admin";
-const KCP_ADMIN: &str = "kcp-admin";
-const USER: &str = "user";
 /// The file next to the admin token store that maps each account to its token hash (hex) and UID.
 const ACCOUNTS_FILE: &str = ".account-token-store";
 
@@ -57,6 +55,8 @@ struct Account {
 pub struct Accounts {
     accounts: Vec<Account>,
     files: Files,
+    /// The kubeconfig that existed at startup, or null.
+    old_kubeconfig: Value,
 }
 
 /// The paths of the account files.
@@ -70,7 +70,8 @@ impl Accounts {
     /// Loads the accounts from a previous run, or creates new ones. Call [`Accounts::write`] to
     /// persist them.
     pub fn load(files: Files, with_user: bool) -> Result<Self, Error> {
-        let tokens = read_kubeconfig_tokens(&files.kubeconfig)?;
+        let old_kubeconfig = read_kubeconfig(&files.kubeconfig)?;
+        let tokens = kubeconfig::tokens(&old_kubeconfig);
         let accounts_file = files.token_store.with_file_name(ACCOUNTS_FILE);
         let stored = stored_accounts(&accounts_file)?;
         let shard_admin = shard_admin_token(&files, &tokens)?;
@@ -94,7 +95,7 @@ impl Accounts {
             };
             accounts.push(Account { name, token, uid, groups });
         }
-        Ok(Self { accounts, files })
+        Ok(Self { accounts, files, old_kubeconfig })
     }
 
     /// Writes the kubeconfig and then the hashes. If the process stops in between, the next start
@@ -124,57 +125,21 @@ impl Accounts {
         self.accounts.iter().map(entry).collect()
     }
 
-    /// Writes a kubeconfig with the same clusters, users and contexts as kcp's.
     fn write_kubeconfig(&self, base_url: &str, ca_pem: &[u8]) -> Result<(), Error> {
-        let ca = STANDARD.encode(ca_pem);
-        let cluster = |name: &str, server: String| json!({"name": name, "cluster": {"certificate-authority-data": ca, "server": server}});
-        let context = |name: &str, cluster: &str, user: &str| json!({"name": name, "context": {"cluster": cluster, "user": user}});
-        let mut contexts = vec![
-            context("base", "base", KCP_ADMIN),
-            context("root", "root", KCP_ADMIN),
-            context("shard-base", "base", SHARD_ADMIN),
-            context("system:admin", "system:admin", SHARD_ADMIN),
-        ];
-        if self.accounts.iter().any(|a| a.name == USER) {
-            contexts.push(context(USER, "root", USER));
-        }
-        let users: Vec<Value> = self
-            .accounts
-            .iter()
-            .map(|a| json!({"name": a.name, "user": {"token": a.token}}))
-            .collect();
-        let config = json!({
-            "apiVersion": "v1",
-            "kind": "Config",
-            "preferences": {},
-            "clusters": [
-                cluster("base", base_url.to_owned()),
-                cluster("root", format!("{base_url}/clusters/root")),
-                cluster("system:admin", format!("{base_url}/clusters/system:admin")),
-            ],
-            "contexts": contexts,
-            "current-context": "root",
-            "users": users,
-        });
+        let tokens: Vec<_> = self.accounts.iter().map(|a| (a.name, a.token.as_str())).collect();
+        let config = kubeconfig::build(base_url, ca_pem, &tokens, &self.old_kubeconfig);
         let text = yaml::to_string(&config);
         Ok(write_atomically(&self.files.kubeconfig, text.as_bytes(), 0o600)?)
     }
 }
 
-/// Reads the tokens from an existing kubeconfig, by user name.
-fn read_kubeconfig_tokens(path: &Path) -> Result<BTreeMap<String, String>, Error> {
+/// Reads a kubeconfig. Returns null if there is none.
+fn read_kubeconfig(path: &Path) -> Result<Value, Error> {
     let read =
         read_if_exists(path).map_err(|source| Error::Read { path: path.to_owned(), source })?;
-    let Some(content) = read else { return Ok(BTreeMap::new()) };
+    let Some(content) = read else { return Ok(Value::Null) };
     let fail = |reason: String| Error::Kubeconfig { path: path.to_owned(), reason };
-    let (config, _) = yaml::decode_value(&content).map_err(|e| fail(e.to_string()))?;
-    let users =
-        config.get("users").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default();
-    let pair = |u: &Value| {
-        let token = u.get("user")?.get("token")?.as_str()?;
-        Some((u.get("name")?.as_str()?.to_owned(), token.to_owned()))
-    };
-    Ok(users.iter().filter_map(pair).collect())
+    Ok(yaml::decode_value(&content).map_err(|e| fail(e.to_string()))?.0)
 }
 
 struct Record {

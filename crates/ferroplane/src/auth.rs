@@ -5,6 +5,7 @@ mod key_files;
 pub mod options;
 mod reload;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ use fp_informer::TableId;
 use fp_kcp::indexes::Indexes;
 use fp_kcp::issuers::WorkspaceAuthenticator;
 use fp_kcp::names::groups;
-use fp_net::Dialer;
 use fp_net::dial::Network;
+use fp_net::{CertAndKey, Dialer, Tls, TlsOptions};
 use fp_registry::store::StoreBackend;
 use fp_registry::{Backend, Freshness};
 use fp_token::bootstrap::BootstrapTokens;
@@ -167,6 +168,23 @@ impl Auth {
         }
         let status = self.reload_status.clone();
         health.with("authentication-files", Scope::Advisory, Arc::new(move || status.check()))
+    }
+
+    /// Applies changes to the serving certificate and its key to new connections, so that a renewal
+    /// needs no restart. A certificate that does not match the key is not applied.
+    pub fn watch_serving_cert(
+        &mut self,
+        (certificate, key): (PathBuf, PathBuf),
+        tls: Arc<Tls>,
+        mut options: TlsOptions,
+    ) -> Result<()> {
+        let apply = move |contents: &[Vec<u8>]| {
+            options.default = CertAndKey { chain: contents[0].clone(), key: contents[1].clone() };
+            anyhow::Ok(tls.replace(&options)?)
+        };
+        let paths = vec![certificate, key];
+        self.watched.push(WatchedFiles::load("serving certificate", paths, Box::new(apply))?);
+        Ok(())
     }
 
     /// Reloads changed files and refreshes the keys of the operator's issuers, forever.

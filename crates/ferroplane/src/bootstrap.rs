@@ -84,8 +84,8 @@ pub async fn wait_until_complete(config: &Config, reader: &ObjectReader) {
     }
 }
 
-/// Returns whether all bootstrap objects exist. Updates are ignored, because they only set this
-/// server's own URLs once it becomes the leader.
+/// Returns whether all bootstrap objects exist. Updates are ignored, because they only apply this
+/// server's own flags once it becomes the leader.
 fn is_complete(config: &Config, reader: &ObjectReader) -> bool {
     let levels = bootstrap::plan(config, &|cluster, gr, namespace, name| {
         reader.get(cluster, gr, namespace, name)

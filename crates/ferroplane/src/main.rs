@@ -8,6 +8,7 @@ mod audit;
 mod auth;
 mod bootstrap;
 mod config_file;
+mod container;
 mod feature_gates;
 mod flags;
 mod front;
@@ -16,6 +17,7 @@ mod leadership;
 mod logging;
 mod machine;
 mod manifest;
+mod manual;
 mod metrics;
 mod mounts;
 mod object_reader;
@@ -72,26 +74,28 @@ fn main() -> ExitCode {
         }
         Some(("front", sub_matches)) if sub_matches.subcommand().is_some() => {
             let (name, sub_matches) = sub_matches.subcommand().expect("checked by the match guard");
-            front::tools::run(name, sub_matches)
-                .map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+            exit_code(front::tools::run(name, sub_matches))
         }
         Some(("front", sub_matches)) => {
             disable_huge_pages();
             logging::init(&logging::Config { json: false, verbosity: 2, quiet: false });
-            front::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+            exit_code(front::run(sub_matches))
         }
         Some(("roll", sub_matches)) => {
             roll::run(sub_matches).map_or_else(|error| fail(&error), ExitCode::from)
         }
         Some(("supervise", sub_matches)) => {
             disable_huge_pages();
-            supervise::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+            exit_code(supervise::run(sub_matches))
         }
-        Some((fp_roll::process::COMMAND, sub_matches)) => {
-            roll::exec(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some((fp_roll::process::COMMAND, sub_matches)) => exit_code(roll::exec(sub_matches)),
+        Some(("storage-manifest", sub_matches)) => exit_code(manifest::run(sub_matches)),
+        Some(("version", sub_matches)) => exit_code(version::print(sub_matches)),
+        Some(("completion", sub_matches)) => {
+            exit_code(manual::print_completion(command(&binary_name), sub_matches))
         }
-        Some(("storage-manifest", sub_matches)) => {
-            manifest::run(sub_matches).map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
+        Some(("man", sub_matches)) => {
+            exit_code(manual::write_man_pages(command(&binary_name), sub_matches))
         }
         _ => ExitCode::FAILURE,
     }
@@ -118,6 +122,9 @@ fn command(binary_name: &str) -> Command {
         .subcommand(supervise::command())
         .subcommand(roll::exec_command())
         .subcommand(manifest::command())
+        .subcommand(version::command())
+        .subcommand(manual::completion_command())
+        .subcommand(manual::man_command())
 }
 
 /// Runs `ferroplane start`. On failure, prints a one-line error and returns exit code 1.
@@ -175,6 +182,10 @@ fn store(sub_matches: &ArgMatches) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(&error),
     }
+}
+
+fn exit_code(result: anyhow::Result<()>) -> ExitCode {
+    result.map_or_else(|error| fail(&error), |()| ExitCode::SUCCESS)
 }
 
 fn fail(error: &anyhow::Error) -> ExitCode {

@@ -66,6 +66,8 @@ pub struct Options {
     /// 0 only with `--experimental-bind-free-port`.
     pub port: u16,
     pub external_hostname: Option<String>,
+    /// The port in `--external-hostname`, if it has one.
+    pub external_port: Option<u16>,
     pub shard_base_url: Option<String>,
     pub shard_external_url: Option<String>,
     pub shard_virtual_workspace_url: Option<String>,
@@ -78,6 +80,7 @@ pub struct Options {
     pub kubeconfig: Option<PathBuf>,
     pub admin_token_store: Option<PathBuf>,
     pub batteries: Vec<String>,
+    pub home_workspaces: bool,
     pub home_creator_groups: Vec<String>,
     pub store: StoreChoice,
     /// The prefix of all store keys, without a trailing slash.
@@ -125,10 +128,12 @@ impl Options {
         }
         let store = store_choice(flags, root.is_some())?;
         let in_root = |file: &str| root.as_ref().map(|r| r.join(file));
+        let (external_hostname, external_port) = external_address(flags)?;
         let options = Self {
             bind: address(flags)?,
             port: port(flags)?,
-            external_hostname: flags.non_empty("external-hostname").map(str::to_owned),
+            external_hostname,
+            external_port,
             shard_base_url: flags.https_url("shard-base-url")?,
             shard_external_url: flags.https_url("shard-external-url")?,
             shard_virtual_workspace_url: flags.https_url("shard-virtual-workspace-url")?,
@@ -142,6 +147,7 @@ impl Options {
                 flags.non_empty("authentication-admin-token-path").unwrap_or(".admin-token-store"),
             ),
             batteries: batteries(flags.list("batteries-included").as_deref())?,
+            home_workspaces: flags.bool("enable-home-workspaces", true)?,
             home_creator_groups: flags
                 .list("home-workspaces-home-creator-groups")
                 .unwrap_or_else(|| vec!["system:authenticated".into()]),
@@ -167,7 +173,6 @@ impl Options {
             verbose: flags.text("v").is_some(),
             root,
         };
-        flags.bool("enable-home-workspaces", true)?;
         Ok((options, warnings))
     }
 
@@ -327,6 +332,27 @@ fn outbound_networks(flags: &Args<'_>) -> Result<Vec<Network>, Error> {
         text.parse().map_err(|e: ParseNetworkError| Error::value(FLAG, text.clone(), e.to_string()))
     };
     networks.iter().map(parse).collect()
+}
+
+/// Splits `--external-hostname` into a host and an optional port.
+fn external_address(flags: &Args<'_>) -> Result<(Option<String>, Option<u16>), Error> {
+    const FLAG: &str = "external-hostname";
+    let text = flags.non_empty(FLAG);
+    let Some(text) = text.filter(|text| text.parse::<IpAddr>().is_err()) else {
+        return Ok((text.map(str::to_owned), None));
+    };
+    let invalid =
+        || Error::value(FLAG, text, "must be a host name or an address, with an optional port");
+    let authority: http::uri::Authority = text.parse().map_err(|_| invalid())?;
+    let (host, port) = (authority.host(), authority.port_u16());
+    let bare_host = host.trim_matches(['[', ']']);
+    let is_name =
+        !host.is_empty() && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    let is_valid = (is_name || bare_host.parse::<IpAddr>().is_ok()) && port != Some(0);
+    if !is_valid || text != port.map_or(host.to_owned(), |port| format!("{host}:{port}")) {
+        return Err(invalid());
+    }
+    Ok((Some(bare_host.to_owned()), port))
 }
 
 fn goaway_chance(flags: &Args<'_>) -> Result<f64, Error> {

@@ -43,13 +43,15 @@ impl Progress {
     pub fn ready(&self, url: &str, kubeconfig: Option<&std::path::Path>) {
         let millis = self.started.elapsed().as_millis();
         if !self.terminal {
-            info!(url, millis = millis as u64, "ready");
+            let kubeconfig = kubeconfig.map(|path| tracing::field::display(path.display()));
+            info!(url, kubeconfig, millis = millis as u64, "ready");
             return;
         }
         let mut text = format!("Ready at {url} after {millis} ms.\n");
         if let Some(path) = kubeconfig {
+            let path = std::path::absolute(path).unwrap_or(path.to_owned());
             text.push_str(&format!(
-                "\n  export KUBECONFIG={}\n  kubectl ws create acme --enter\n  kubectl api-resources\n\n",
+                "\n  export KUBECONFIG={}\n  kubectl create workspace acme --enter\n  kubectl api-resources\n\n",
                 path.display()
             ));
         }

@@ -26,8 +26,8 @@ pub enum Error {
     InUse { path: PathBuf, pid: String },
     #[error(
         "root directory {path} contains the data of a Go kcp (etcd-server/) but no Ferroplane \
-         database; to keep that data, run kcp on a kine SQLite file and start with \
-         --etcd-servers=sqlite://<file>; to start from scratch, use another --root-directory"
+         database; to keep that data, copy it with `ferroplane store migrate`, as \
+         migration.md in the guide shows; to start from scratch, use another --root-directory"
     )]
     GoKcp { path: PathBuf },
     #[error(
@@ -51,7 +51,7 @@ fn advice(error: &std::io::Error) -> &'static str {
             "make it writable for this user, or choose another directory with --root-directory"
         }
         ErrorKind::ReadOnlyFilesystem => {
-            "mount it writable, or choose another directory with --root-directory"
+            "mount a writable volume there, or choose another directory with --root-directory"
         }
         _ => "choose a writable directory with --root-directory",
     }

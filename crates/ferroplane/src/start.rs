@@ -39,7 +39,8 @@ use crate::progress::Progress;
 use crate::root_dir::{self, RootDir};
 use crate::shutdown::{RunningServer, stop_signals};
 use crate::{
-    bootstrap, keys, logging, metrics, mounts, surface, threads, traces, unenforced, version,
+    bootstrap, container, keys, logging, metrics, mounts, surface, threads, traces, unenforced,
+    version,
 };
 
 /// Log buffering stops if a startup step takes longer than this.
@@ -60,6 +61,10 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
         Some(path) => Some(RootDir::open(path, options.store == StoreChoice::Embedded)?),
         None => None,
     };
+    let has_store = options.store == StoreChoice::Embedded;
+    for warning in root.iter().flat_map(|root| container::warnings(root.path(), has_store)) {
+        warn!("{warning}");
+    }
     let (runtime, background) = (threads::for_requests()?, threads::for_controllers()?);
     // Use a new thread, because loading objects needs a known stack size. The main thread's stack
     // depends on `ulimit -s`.
@@ -83,26 +88,23 @@ async fn serve(
     background: &Handle,
     progress: &mut Progress,
 ) -> Result<()> {
+    // Bind first, so that a port in use leaves no keys behind.
+    let listener = listen(options)?;
     let host = address::external_host(options);
     let cert = serving_cert(options, &host)?;
-    let auth = Auth::load(&options.auth, root, &options.outbound_networks)?;
-    let tls = tls_options(options, &cert)?;
-    let tls = Arc::new(Tls::new(&tls).with_context(|| tls_error_context(options))?);
+    let mut auth = Auth::load(&options.auth, root, &options.outbound_networks)?;
+    let tls = tls(options, &cert, &mut auth)?;
     let accounts = accounts(options, root)?;
     let auditor = options.audit.as_ref().map(AuditOptions::start).transpose()?;
     progress.step("Keys and certificates");
 
-    let listener = listen(options)?;
     let bound = listener.addr();
     let urls = address::urls(options, &host, bound);
     if let Some(accounts) = &accounts {
         accounts.write(&urls.external, &cert.certificate)?;
     }
     let starting = StartupGate::default();
-    let handler = starting.clone();
-    let serving = fp_net::serve(listener, tls, options.tls.h2_streams_max, move |request, peer| {
-        handler.clone().handle(request, peer)
-    });
+    let serving = starting.serve(listener, tls, options.tls.h2_streams_max);
     progress.step(&format!("Listening on {bound}"));
 
     let store = open_store(options, root).await?;
@@ -125,6 +127,7 @@ async fn serve(
         networks,
         auditor.clone(),
     );
+    let surface = surface::with_homes(surface, options.home_workspaces, &indexes);
     let ready = Arc::new(AtomicBool::new(false));
     let server = Server::new(fp_http::Config {
         mounts: mounts::table(options, &surface, &informer, &indexes)?,
@@ -258,7 +261,7 @@ fn check_store_not_lost(informer: &Informer) -> Result<()> {
         || informer.tables().iter().any(|t| informer.visit(t, None, 1, |_| {}).is_some());
     ensure!(
         std::env::var_os(EXPECT_DATA_ENV).is_none() || has_data(),
-        "the store is empty, but earlier slots have used it: restore a backup with `ferroplane store restore`"
+        "the store is empty, but it should contain data: restore a backup with `ferroplane store restore`"
     );
     Ok(())
 }
@@ -294,6 +297,16 @@ fn serving_cert(options: &Options, host: &str) -> Result<keys::ServingCert> {
             &address::certificate_names(host),
         )?,
     })
+}
+
+/// Builds the TLS configuration, and makes `auth` reload a certificate that the operator supplied.
+fn tls(options: &Options, cert: &keys::ServingCert, auth: &mut Auth) -> Result<Arc<Tls>> {
+    let tls_options = tls_options(options, cert)?;
+    let tls = Arc::new(Tls::new(&tls_options).with_context(|| tls_error_context(options))?);
+    if let Some(files) = options.tls.cert_and_key.clone() {
+        auth.watch_serving_cert(files, tls.clone(), tls_options)?;
+    }
+    Ok(tls)
 }
 
 /// Describes the TLS files, as context for an error.

@@ -68,11 +68,18 @@ pub fn wire(
         write_locks: Arc::default(),
         pool,
         gate: None,
+        home: None,
         authenticators,
         token_issuer: auth.token_issuer.clone(),
         auditor,
         usage: Arc::default(),
     })
+}
+
+/// Adds home workspaces to a shard's surface, if they are enabled.
+pub fn with_homes(shard: Arc<Surface>, is_enabled: bool, indexes: &Indexes) -> Arc<Surface> {
+    let home = is_enabled.then(|| fp_virtual::home::getter(shard.clone(), indexes));
+    Arc::new(Surface { home, ..Surface::clone(&shard) })
 }
 
 /// Returns the function that calls users' webhooks. `allowed` lists the internal networks that it

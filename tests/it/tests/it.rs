@@ -33,6 +33,7 @@ mod it {
     mod postgres;
     mod providers;
     mod real;
+    mod restart;
     mod roll;
     mod shared_file;
     mod startup_errors;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use fp_net::tls::Peer;
+use fp_net::{Listener, Peer, ServerHandle, Tls};
 use fp_object::status::Status;
 use http::header::ACCEPT;
 use http::{HeaderValue, Request, Response};
@@ -28,11 +28,16 @@ impl StartupGate {
         let _ = self.0.set(server);
     }
 
-    pub async fn handle(
-        self,
-        request: Request<impl RequestBody>,
-        peer: Arc<Peer>,
-    ) -> Response<Body> {
+    /// Starts serving connections. This is not generic, so the pipeline is compiled in this crate,
+    /// which the `quick` profile optimizes.
+    pub fn serve(&self, listener: Listener, tls: Arc<Tls>, streams_max: u32) -> ServerHandle {
+        let gate = self.clone();
+        fp_net::serve(listener, tls, streams_max, move |request, peer| {
+            gate.clone().handle(request, peer)
+        })
+    }
+
+    async fn handle(self, request: Request<impl RequestBody>, peer: Arc<Peer>) -> Response<Body> {
         loop {
             if let Some(server) = self.0.get() {
                 return server.clone().handle(request, peer).await;

@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
-use fp_auth::{Attributes, Verdict};
+use fp_auth::{Attributes, User, Verdict};
 use fp_base::{ClusterName, ClusterPath, ClusterScope, Gr, Gvr};
 use fp_informer::ObjectKey;
+use fp_object::Object;
+use fp_object::status::Status;
 use fp_schema::ResourceInfo;
 use fp_token::service_account::TokenIssuer;
 use futures_util::future::BoxFuture;
@@ -31,6 +33,8 @@ pub struct Surface {
     /// Authorizes the requests to a virtual workspace. If this is set, `authorizer` only handles
     /// secondary checks, such as impersonation and access reviews.
     pub gate: Option<Gate>,
+    /// Serves the workspace [`HOME`] in root. `None` if home workspaces are disabled.
+    pub home: Option<GetHome>,
     pub admission: fp_admission::Chain,
     pub backend: Arc<dyn fp_registry::Backend>,
     pub webhook_client: WebhookClient,
@@ -54,6 +58,13 @@ impl Surface {
 
 /// Decides whether a request may enter a virtual workspace, and as which user.
 pub type Gate = Arc<dyn for<'a> Fn(&'a Attributes<'a>) -> BoxFuture<'a, Verdict> + Send + Sync>;
+
+/// The name that stands for the caller's home workspace.
+pub const HOME: &str = "~";
+
+/// Returns a user's home workspace, and creates it if necessary.
+pub type GetHome =
+    Arc<dyn for<'a> Fn(&'a User) -> BoxFuture<'a, Result<Object, Status>> + Send + Sync>;
 
 /// Derives the surface of a virtual workspace for one request.
 pub type DeriveSurface = Box<dyn Fn(&VirtualRequest<'_>) -> Surface + Send + Sync>;

@@ -169,10 +169,12 @@ fn is_segment(text: &str) -> bool {
         && is_alphanumeric(bytes[bytes.len() - 1])
 }
 
-/// Returns the path of the top-level workspace that contains `path`, such as `root:acme`. Limits
-/// that apply to a whole tenant are keyed by it.
+/// Returns the path of the top-level workspace that contains `path`, such as `root:acme` or a home
+/// workspace. Limits that apply to a whole tenant are keyed by it.
 pub fn top_level_path(path: &str) -> &str {
-    path.match_indices(':').nth(1).map_or(path, |(end, _)| &path[..end])
+    // A home workspace's path is its cluster name if the user's name is not a valid segment.
+    let has_prefix = ["root:", "user:", "system:"].iter().any(|prefix| path.starts_with(prefix));
+    path.match_indices(':').nth(has_prefix.into()).map_or(path, |(end, _)| &path[..end])
 }
 
 #[cfg(test)]
@@ -201,6 +203,12 @@ mod tests {
         ] {
             assert!(ClusterName::parse(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn finds_the_top_level_workspace() {
+        let paths = ["root", "root:acme:a", "user:alice:a", "v1u4alow0iv9:a"];
+        assert_eq!(paths.map(top_level_path), ["root", "root:acme", "user:alice", "v1u4alow0iv9"]);
     }
 
     #[test]

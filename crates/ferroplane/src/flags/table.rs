@@ -94,7 +94,7 @@ const SUPPORTED: &[Group] = &[
         ("experimental-bind-free-port", Bool, "false",
             "Serve on a free port, which is printed and written to <root>/port. Requires \
              --secure-port=0"),
-        ("external-hostname", Value, "", "The host name that clients use to reach this server"),
+        ("external-hostname", Value, "", "The host name that clients use to reach this server, and the port if it differs"),
         ("shard-base-url", Value, "", "The URL that other shards use to reach this shard"),
         ("shard-external-url", Value, "", "The URL of this shard that is advertised to users"),
         ("shard-virtual-workspace-url", Value, "", "The base URL of virtual workspaces"),
@@ -145,7 +145,7 @@ const SUPPORTED: &[Group] = &[
         ("etcd-certfile", Value, "", "The client certificate for PostgreSQL or etcd"),
         ("etcd-keyfile", Value, "", "The private key for --etcd-certfile"),
         ("etcd-prefix", Value, "/registry", "The prefix of all keys in the store"),
-        ("etcd-compaction-interval", Value, "5m0s", "How often to compact the store's history. 0 disables compaction"),
+        ("etcd-compaction-interval", Value, "5m0s", "How often to compact the store, which keeps one to two intervals of history. 0 disables compaction"),
     ]},
     Group { title: "Controllers", is_common: true, flags: &[
         ("run-controllers", Bool, "true", "Run the controllers in this process"),
@@ -294,8 +294,7 @@ const SUPPORTED: &[Group] = &[
         ("home-workspaces-home-creator-groups", List, "system:authenticated",
             "Groups that may create home workspaces"),
         ("enable-home-workspaces", Bool, "true",
-            "Accepted for compatibility. The RBAC objects for home workspaces are created, but \
-             home workspaces are not implemented yet"),
+            "Give each user a private workspace, which `kubectl ws` creates and enters"),
         ("http2-max-streams-per-connection", Value, "250",
             "The maximum number of concurrent streams per HTTP/2 connection"),
         ("disable-http2-serving", Bool, "false", "Serve HTTP/1.1 only"),

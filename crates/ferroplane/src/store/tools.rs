@@ -10,7 +10,7 @@ mod flags;
 mod progress;
 
 use std::fs::File;
-use std::io::{BufReader, Write};
+use std::io::{BufReader, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -19,14 +19,14 @@ use anyhow::{Context, Result, bail};
 use clap::ArgMatches;
 use fp_base::Revision;
 use fp_store::Store;
-use fp_store_backup::{BackupFile, BackupReader, BackupWriter, Header};
+use fp_store_backup::{BackupReader, Header};
 use fp_store_etcd::EtcdStore;
 use fp_store_sql::{PostgresStore, SqliteStore, Tuning, Usage};
 use serde_json::{Value, json};
 
 use super::options::Backend;
 use crate::shutdown::stop_signals;
-use copy::{Destination, StoreSnapshot, copy};
+use copy::{Destination, STANDARD_STREAM, StoreSnapshot, copy};
 use flags::ToolOptions;
 pub use flags::commands;
 use progress::Progress;
@@ -74,7 +74,13 @@ pub fn run(name: &str, args: &ArgMatches) -> Result<u8> {
     runtime.shutdown_timeout(Duration::from_secs(1));
     let report = report?;
     let text = if options.json { format!("{:#}\n", report.json) } else { report.text };
-    std::io::stdout().lock().write_all(text.as_bytes()).context("print the result")?;
+    // Keep the report out of a backup on standard output.
+    let printed =
+        match name == "backup" && options.file.is_some_and(|f| f.as_path() == STANDARD_STREAM) {
+            true => std::io::stderr().write_all(text.as_bytes()),
+            false => std::io::stdout().write_all(text.as_bytes()),
+        };
+    printed.context("print the result")?;
     Ok(report.code)
 }
 
@@ -189,9 +195,16 @@ fn verify_report(
     Report { text, json, code: if is_ok { 0 } else { EXIT_PROBLEMS_FOUND } }
 }
 
+fn open_backup(file: &Path) -> Result<Box<dyn Read>> {
+    if file == STANDARD_STREAM {
+        return Ok(Box::new(std::io::stdin()));
+    }
+    Ok(Box::new(File::open(file).with_context(|| format!("open {}", file.display()))?))
+}
+
 fn verify_file(file: &Path) -> Result<Report> {
     let name = file.display().to_string();
-    let input = File::open(file).with_context(|| format!("open {name}"))?;
+    let input = open_backup(file)?;
     let mut progress = Progress::new("verify", "keys", 0);
     let result = fp_store_backup::check(BufReader::new(input), &mut |n| progress.update(n));
     let result = result.with_context(|| format!("read {name}"))?;
@@ -237,10 +250,9 @@ async fn backup(options: &ToolOptions, file: &Path) -> Result<Report> {
         taken_secs: taken.as_secs(),
     };
     let revision = header.revision;
-    let out = BackupFile::create(file).with_context(|| format!("write {name}"))?;
-    let out = BackupWriter::new(out, header).with_context(|| format!("write {name}"))?;
     let mut progress = Progress::new("backup", "keys", n_keys);
-    let mut destination = Destination::File(Box::new(out));
+    let mut destination =
+        Destination::backup(file, header).with_context(|| format!("write {name}"))?;
     copy(&from, &options.prefix, &mut destination, &mut progress)
         .await
         .with_context(|| format!("back up into {name}"))?;
@@ -255,7 +267,7 @@ async fn backup(options: &ToolOptions, file: &Path) -> Result<Report> {
 
 async fn restore(options: &ToolOptions, file: &Path) -> Result<Report> {
     let name = file.display().to_string();
-    let input = File::open(file).with_context(|| format!("open {name}"))?;
+    let input = open_backup(file)?;
     let mut reader = BackupReader::open(BufReader::new(input)).with_context(|| name.clone())?;
     let Header { revision, n_keys, .. } = *reader.header();
     let mut progress = Progress::new("restore", "keys", n_keys);

@@ -103,6 +103,8 @@ impl Reconciler for Workspaces {
         let shards = shards(context);
         let candidates: Vec<ShardView> = shards
             .iter()
+            // This server cannot create a cluster on another shard.
+            .filter(|(s, _)| s.name == context.config.shard_name)
             .filter(|(s, schedulable)| *schedulable && matches_location(&spec, s))
             .map(|(s, _)| s.clone())
             .collect();

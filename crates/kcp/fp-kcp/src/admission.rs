@@ -22,6 +22,7 @@ mod shard;
 pub mod sizes;
 mod trusted;
 mod types;
+mod unimplemented;
 mod workspace;
 
 use std::sync::Arc;
@@ -75,6 +76,7 @@ pub fn plugins(context: &PluginContext) -> Vec<Arc<dyn Plugin>> {
         Arc::new(path::PathAnnotation(context.paths.clone())),
         Arc::new(objectcount::ObjectCountLimit(context.clone())),
         Arc::new(sizes::SizeLimit(context.clone())),
+        Arc::new(unimplemented::UnimplementedFeatures),
         // This must be the last mutating plugin, so that it sees all other changes.
         Arc::new(trusted::TrustedMetadata),
     ]

@@ -108,6 +108,7 @@ impl Planner<'_> {
         if self.config.is_root_shard() {
             self.create(&mut writes, &ClusterName::root(), namespace("default", true));
             for object in filter_by_scope(self.root_policy(), true) {
+                self.update_home_creators(&mut writes, &object);
                 self.create(&mut writes, &ClusterName::root(), object);
             }
         }
@@ -265,6 +266,24 @@ impl Planner<'_> {
                 kind: WriteKind::Update,
                 object: stored,
             });
+        }
+    }
+
+    /// Makes an existing binding of the home creators follow the flag.
+    fn update_home_creators(&self, writes: &mut Vec<BootstrapWrite>, desired: &Object) {
+        if desired.name() != HOME_CREATORS {
+            return;
+        }
+        let (cluster, gvr) = (ClusterName::root(), gvr(desired));
+        let Some(mut object) = (self.lookup)(&cluster, &gvr.gr(), "", HOME_CREATORS) else {
+            return;
+        };
+        let subjects = |binding: &Object| {
+            binding.get("subjects").and_then(Value::as_array).cloned().unwrap_or_default()
+        };
+        if subjects(&object) != subjects(desired) {
+            object.insert("subjects".into(), subjects(desired).into());
+            writes.push(BootstrapWrite { cluster, gvr, kind: WriteKind::Update, object });
         }
     }
 

@@ -17,6 +17,7 @@ pub mod group {
     pub const APIS: &str = "apis.kcp.io";
     pub const CACHE: &str = "cache.kcp.io";
     pub const CORE: &str = "core.kcp.io";
+    pub const MIGRATION: &str = "migration.kcp.io";
     pub const TENANCY: &str = "tenancy.kcp.io";
     pub const TOPOLOGY: &str = "topology.kcp.io";
     pub const APIEXTENSIONS: &str = "apiextensions.k8s.io";

@@ -201,6 +201,7 @@ pub async fn start_env_with(infos: Vec<Arc<ResourceInfo>>) -> TestEnv {
         conversion_cache: Arc::default(),
         write_locks: Arc::default(),
         gate: None,
+        home: None,
         authenticators: Arc::new(Chain::new(Vec::new(), Vec::new())),
         token_issuer: Arc::default(),
         auditor: None,

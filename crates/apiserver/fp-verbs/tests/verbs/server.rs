@@ -239,6 +239,7 @@ impl Server {
             conversion_cache: Arc::default(),
             write_locks: Arc::default(),
             gate: None,
+            home: None,
             authenticators: Arc::new(fp_auth::login::Chain::new(Vec::new(), Vec::new())),
             token_issuer: Arc::default(),
             auditor: None,

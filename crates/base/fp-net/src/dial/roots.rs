@@ -125,13 +125,16 @@ fn parse_bundle(pem: &[u8]) -> Result<ParsedBundle, String> {
     Ok((roots, trusted))
 }
 
-/// Returns the system roots. They are loaded once, so changing them requires a restart.
+/// Returns the system roots. They are loaded once, so changing them requires a restart. On a
+/// system without any, such as the container image, it returns Mozilla's.
 fn system_roots() -> Arc<RootCertStore> {
     static SYSTEM: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let read = || {
         let pem = fp_base::SYSTEM_CA_FILES.iter().find_map(|file| std::fs::read(file).ok());
-        let parsed = pem.and_then(|pem| parse_bundle(&pem).ok());
-        Arc::new(parsed.map_or_else(RootCertStore::empty, |(roots, _)| roots))
+        Arc::new(match pem {
+            Some(pem) => parse_bundle(&pem).map_or(RootCertStore::empty(), |(roots, _)| roots),
+            None => RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() },
+        })
     };
     SYSTEM.get_or_init(read).clone()
 }

@@ -1,9 +1,12 @@
 //! Copies keys from any store to a backup file or another store.
 
-use anyhow::{Result, bail};
+use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
 use fp_base::Revision;
 use fp_store::Row;
-use fp_store_backup::{BackupFile, BackupWriter};
+use fp_store_backup::{BackupFile, BackupWriter, Header};
 use fp_store_sql::{
     Inconsistency, PostgresLoad, PostgresSnapshot, SqliteLoad, SqliteSnapshot, Usage,
 };
@@ -11,6 +14,9 @@ use fp_store_sql::{
 use super::super::options::Backend;
 use super::etcd::EtcdSnapshot;
 use super::progress::Progress;
+
+/// The file name that stands for standard input or output.
+pub const STANDARD_STREAM: &str = "-";
 
 pub enum StoreSnapshot {
     Sqlite(Box<SqliteSnapshot>),
@@ -96,14 +102,26 @@ impl StoreSnapshot {
 }
 
 /// The destination of a copy. If it is dropped before [`Destination::finish`], it is left
-/// unchanged.
+/// unchanged. A stream is left truncated, which readers detect.
 pub enum Destination {
+    Stream(Box<BackupWriter<BufWriter<Stdout>>>),
     File(Box<BackupWriter<BackupFile>>),
     Sqlite(SqliteLoad),
     Postgres(Box<PostgresLoad>),
 }
 
 impl Destination {
+    pub fn backup(file: &Path, header: Header) -> Result<Self> {
+        if file != STANDARD_STREAM {
+            return Ok(Self::File(Box::new(BackupWriter::new(BackupFile::create(file)?, header)?)));
+        }
+        ensure!(
+            !io::stdout().is_terminal(),
+            "standard output is a terminal; redirect it to a file"
+        );
+        Ok(Self::Stream(Box::new(BackupWriter::new(BufWriter::new(io::stdout()), header)?)))
+    }
+
     /// Opens a store as the destination. The store must be empty.
     pub async fn open(backend: &Backend) -> Result<Self> {
         Ok(match backend {
@@ -122,6 +140,7 @@ impl Destination {
     pub async fn write_rows(&mut self, rows: &[Row]) -> Result<()> {
         match self {
             Self::File(out) => rows.iter().try_for_each(|row| out.push(row))?,
+            Self::Stream(out) => rows.iter().try_for_each(|row| out.push(row))?,
             Self::Sqlite(load) => load.insert_rows(rows)?,
             Self::Postgres(load) => load.insert_rows(rows).await?,
         }
@@ -134,6 +153,11 @@ impl Destination {
             Self::File(out) => {
                 let (file, n_bytes) = out.finish()?;
                 file.persist()?;
+                return Ok(n_bytes);
+            }
+            Self::Stream(out) => {
+                let (mut stream, n_bytes) = out.finish()?;
+                stream.flush()?;
                 return Ok(n_bytes);
             }
             Self::Sqlite(load) => load.commit(revision)?,

@@ -1,7 +1,7 @@
 //! The flags of the maintenance commands. The store is specified in the same way as for `ferroplane
 //! store`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
 use fp_store::check_prefix;
@@ -25,15 +25,15 @@ pub fn commands() -> Vec<Command> {
     let verify = command("verify", "Checks a backup, or every row of a store")
         .arg(file("The backup to check. If omitted, the store is checked").required(false));
     let backup = command("backup", "Writes a snapshot of the live keys to a file")
-        .arg(file("The file to write; it must not exist"))
+        .arg(file("The file to write, which must not exist, or - for standard output"))
         .arg(
             Arg::new("prefix")
                 .long("prefix")
                 .value_name("TEXT")
                 .help("Only back up keys with this prefix"),
         );
-    let restore =
-        command("restore", "Restores a backup into an empty store").arg(file("The backup file"));
+    let restore = command("restore", "Restores a backup into an empty store")
+        .arg(file("The backup file, or - for standard input"));
     let migrate =
         command("migrate", "Copies a store into an empty one. All writers must be stopped").arg(
             Arg::new("to")
@@ -108,6 +108,13 @@ impl ToolOptions {
             json: text("output").is_some_and(|format| format == "json"),
         };
         let endpoint = options.backend.to_string();
+        // The default is kine's, and `ferroplane start` keeps its store elsewhere.
+        let is_default = !matches.contains_id("endpoint") && env_var("KINE_ENDPOINT").is_none();
+        let uses_store = name != "verify" || options.file.is_none();
+        if is_default && uses_store && Path::new(".kcp").is_dir() && !Path::new("db").exists() {
+            let reason = "does not exist; for the server in .kcp, pass --endpoint=sqlite://.kcp/ferroplane.db";
+            return Err(Error::value("endpoint", endpoint, reason));
+        }
         if options.to.as_ref() == Some(&options.backend) {
             return Err(Error::value("to", endpoint, "is the same as the source store"));
         }

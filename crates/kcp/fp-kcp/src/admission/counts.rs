@@ -100,9 +100,12 @@ impl ObjectCounts {
     }
 }
 
-/// Returns the path of the top-level workspace that contains a cluster, such as `root:acme`.
+/// Returns the path of the top-level workspace that contains a cluster, such as `root:acme`. All
+/// home workspaces count as one tenant, because users get them without a grant.
 fn tenant_of(cluster: &ClusterName, paths: &Paths) -> Option<String> {
-    Some(fp_base::top_level_path(&paths.path(cluster)?).to_owned())
+    let path = paths.path(cluster)?;
+    let is_home = !cluster.is_system() && path.split(':').next() != Some("root");
+    Some(if is_home { "user:*" } else { fp_base::top_level_path(&path) }.to_owned())
 }
 
 /// Returns the JSON size of an object. For a large object, adds an estimate of the memory used by
