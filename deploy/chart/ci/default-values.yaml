@@ -1,0 +1,2 @@
+# One replica with a volume and generated certificates.
+{}
