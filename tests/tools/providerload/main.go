@@ -1,5 +1,6 @@
-// providerload measures bindings, permission claims and the APIExport virtual workspace. It starts
-// each server in turn on 127.0.0.1. For later servers, it also prints the ratio to the first.
+// providerload measures bindings, permission claims and the APIExport virtual workspace. With
+// -phases core, it measures startup, workspaces and basic requests instead. It starts each server
+// in turn on 127.0.0.1. For later servers, it also prints the ratio to the first.
 //
 // Usage: providerload [flags] <Ferroplane or Go kcp binary>...
 //
@@ -17,14 +18,14 @@ import (
 )
 
 var (
-	selected    = flag.String("phases", "bind,read,label,revoke", "comma-separated phases; read includes bind")
-	nWorkspaces = flag.Int("workspaces", 500, "bind: number of bound workspaces")
+	selected    = flag.String("phases", "bind,read,label,revoke", "comma-separated phases; read includes bind, and core runs alone")
+	nWorkspaces = flag.Int("workspaces", 500, "bind, core: number of workspaces")
 	settleTime  = flag.Duration("settle", 15*time.Second, "how long to wait for background work before a measurement")
 	nObjects    = flag.Int("objects", 10, "read: number of objects per workspace")
 	nLists      = flag.Int("lists", 20, "read: number of wildcard lists")
 	nWatchers   = flag.Int("watchers", 20, "read: number of wildcard watches")
 	nUpdates    = flag.Int("updates", 1000, "read: number of updates that each watch receives")
-	nConfigMaps = flag.Int("configmaps", 10000, "label: number of claimed ConfigMaps")
+	nConfigMaps = flag.Int("configmaps", 10000, "label, core: number of ConfigMaps")
 	nTenants    = flag.Int("tenants", 20, "label: number of other workspaces, each with 5 reads and 5 writes per second")
 	idleTime    = flag.Duration("idle", 20*time.Second, "label: how long to measure the idle server")
 	nClaims     = flag.Int("claims", 100, "revoke: number of claims")
@@ -37,6 +38,7 @@ var (
 var (
 	phases = map[string]func(*server){
 		"bind":   func(s *server) { s.measureBindings() },
+		"core":   (*server).measureCore,
 		"read":   (*server).measureReads,
 		"label":  (*server).measureLabelling,
 		"revoke": (*server).measureRevocation,
@@ -48,7 +50,11 @@ func main() {
 	flag.Parse()
 	names := strings.Split(*selected, ",")
 	if flag.NArg() == 0 || slices.ContainsFunc(names, func(name string) bool { return phases[name] == nil }) {
-		log.Fatal("usage: providerload [-phases bind,read,label,revoke] [flags] <binary>...")
+		log.Fatal("usage: providerload [-phases bind,read,label,revoke|core] [flags] <binary>...")
+	}
+	isCore := slices.Contains(names, "core")
+	if isCore && (len(names) > 1 || *nWorkspaces < 1 || *nConfigMaps < *nWorkspaces) {
+		log.Fatal("the phase core must run alone, with at least one workspace and one ConfigMap in each")
 	}
 	if slices.Contains(names, "read") {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == "bind" })
@@ -56,7 +62,9 @@ func main() {
 	time.AfterFunc(*timeout, func() { log.Fatal("timed out after ", *timeout) })
 	for _, command := range flag.Args() {
 		s := startServer(strings.Fields(command))
-		s.createExports()
+		if !isCore {
+			s.createExports()
+		}
 		for _, name := range names {
 			phases[name](s)
 		}

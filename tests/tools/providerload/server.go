@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,7 +16,9 @@ import (
 )
 
 type server struct {
+	command         []string
 	cmd             *exec.Cmd
+	startTime       time.Duration
 	dir             string
 	stopping        atomic.Bool
 	exited          chan struct{}
@@ -42,45 +45,62 @@ func startServer(command []string) *server {
 	if _, err := buildinfo.ReadFile(command[0]); err == nil {
 		args = append(args, fmt.Sprint("--embedded-etcd-client-port=", *port+1), fmt.Sprint("--embedded-etcd-peer-port=", *port+2))
 	}
-	cmd := exec.Command(command[0], append(args, command[1:]...)...)
+	s := &server{command: slices.Concat(command[:1], args, command[1:]), dir: dir}
+	s.start()
+	return s
+}
+
+func (s *server) start() {
+	cmd := exec.Command(s.command[0], s.command[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	cmd.Stderr, err = os.Create(dir + "/log")
+	logFile, err := os.Create(s.dir + "/log")
 	check(err)
+	defer logFile.Close()
+	cmd.Stderr = logFile
+	began := time.Now()
 	check(cmd.Start())
-	s := &server{cmd: cmd, dir: dir, exited: make(chan struct{}), admin: connect("admin"), provider: connect("provider")}
+	s.cmd, s.exited, s.admin, s.provider = cmd, make(chan struct{}), connect("admin"), connect("provider")
+	s.stopping.Store(false)
 	go func() {
 		if err := cmd.Wait(); !s.stopping.Load() {
 			log.Fatal("the server exited: ", err)
 		}
 		close(s.exited)
 	}()
-	for ; ; time.Sleep(100 * time.Millisecond) {
+	for ; ; time.Sleep(10*time.Millisecond + time.Since(began)/100) {
 		if code, _ := s.admin.send("GET", "/readyz", ""); code == 200 {
-			return s
+			s.startTime = time.Since(began)
+			return
 		}
 	}
 }
 
-func (s *server) stop() {
+func (s *server) kill() {
 	s.stopping.Store(true)
 	s.cmd.Process.Kill()
 	<-s.exited
+}
+
+func (s *server) stop() {
+	s.kill()
 	os.RemoveAll(s.dir)
 }
 
-// cpuMillis returns the CPU time that the server uses while f runs (see clock_getcpuclockid).
-func (s *server) cpuMillis(f func()) float64 {
-	read := func() int64 {
-		var now syscall.Timespec
-		clock := ^s.cmd.Process.Pid<<3 | 2
-		if _, _, err := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&now)), 0); err != 0 {
-			log.Fatal(err)
-		}
-		return now.Nano()
+// cpuNanos returns the CPU time that the server has used so far (see clock_getcpuclockid).
+func (s *server) cpuNanos() int64 {
+	var now syscall.Timespec
+	clock := ^s.cmd.Process.Pid<<3 | 2
+	if _, _, err := syscall.Syscall(syscall.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&now)), 0); err != 0 {
+		log.Fatal(err)
 	}
-	before := read()
+	return now.Nano()
+}
+
+// cpuMillis returns the CPU time that the server uses while f runs.
+func (s *server) cpuMillis(f func()) float64 {
+	before := s.cpuNanos()
 	f()
-	return float64(read()-before) / 1e6
+	return float64(s.cpuNanos()-before) / 1e6
 }
 
 // settledKiB waits for background work and returns the server's resident memory.
