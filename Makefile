@@ -5,17 +5,49 @@ PREFIX ?= /usr/local
 CARGO ?= cargo
 GO ?= go
 APISERVER := v0.36.0
+# The Go modules, and the files in them, that the chart's objects are validated against.
+SCHEMAS := k8s.io/kubernetes@v1.36.0:api/openapi-spec/swagger.json \
+  github.com/cert-manager/cert-manager@v1.20.2:deploy/crds/cert-manager.io_certificates.yaml \
+  github.com/cert-manager/cert-manager@v1.20.2:deploy/crds/cert-manager.io_issuers.yaml \
+  github.com/prometheus-operator/prometheus-operator@v0.91.0:example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml \
+  sigs.k8s.io/gateway-api@v1.5.1:config/crd/standard/gateway.networking.k8s.io_gateways.yaml \
+  sigs.k8s.io/gateway-api@v1.5.1:config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml
 ARGS ?= --bind-address=127.0.0.1
 
 # Uses the same features as the unit tests, so that Cargo does not rebuild most crates.
 IT := --workspace --test it
 
-.PHONY: run test check unit integration crash-test histories kill-loop leader-test siege isolation-matrix scale auth-load fairness providers writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-go need-postgres need-caddy need-promtool tools etcd build debug
+.PHONY: help quick dist dist-test packaged run test check unit integration crash-test histories kill-loop leader-test chart-downtime siege isolation-matrix scale auth-load fairness providers writers rolls rolls-test fuzz etcd3-suite apiextensions-suite k8s-e2e install need need-deny need-programs need-go need-postgres need-caddy need-promtool tools schemas etcd build debug
 
 ## run: build and start the server, with its files in .kcp; ARGS holds the flags for `ferroplane start`
-run: build
-	exec $(CARGO_TARGET_DIR)/release/ferroplane start $(ARGS)
+run: quick
+	exec $(CARGO_TARGET_DIR)/quick/ferroplane start $(ARGS)
 
+## help: list the targets
+help:
+	@sed -n 's/^## \([a-z0-9-]*\): /\1\t/p' Makefile | awk -F'\t' '{ printf "%-20s %s\n", $$1, $$2 }'
+
+quick: need
+	$(CARGO) build --profile quick --locked --package ferroplane
+
+## dist: build the release in dist/: an archive, an OCI image, the Helm chart, krew manifests, an SBOM and checksums
+dist: need
+	$(CARGO) xtask dist
+
+## dist-test: check that a second clone builds an identical release, and run the release tests on it
+dist-test: need tools
+	@test -z "$$(git status --porcelain)" || { echo "commit your changes first"; exit 1; }
+	$(MAKE) dist
+	rm -rf $(TOOLS)/second && git clone --quiet . $(TOOLS)/second
+	$(MAKE) -C $(TOOLS)/second dist CARGO_TARGET_DIR=$(TOOLS)/second/target
+	diff -r dist $(TOOLS)/second/dist && rm -rf $(TOOLS)/second
+	DIST=$(CURDIR)/dist TOOLS=$(TOOLS) $(CARGO) test --locked $(IT) release:: -- --nocapture
+
+# Packages the debug build like a release, for the integration tests.
+packaged: debug
+	$(CARGO) xtask package $(CARGO_TARGET_DIR)/debug/ferroplane $(TOOLS)/dist
+
+# The measurements use the fully optimized build.
 build: need
 	$(CARGO) build --release --locked --package ferroplane
 
@@ -24,7 +56,7 @@ debug: need
 	$(CARGO) build --locked --package ferroplane
 
 ## test: check formatting, lints and structure, and run the unit, conformance and integration tests
-test: check unit integration
+test: check docs unit integration
 
 check: need need-deny
 	$(CARGO) fmt --all --check
@@ -38,7 +70,7 @@ unit: need need-postgres etcd
 
 # Tests that are independent of the store also run on PostgreSQL and etcd. If KCP_BIN and KINE_BIN
 # point to Go kcp and kine binaries, the tests also check storage compatibility with them.
-integration: need need-postgres tools debug
+integration: need need-postgres tools packaged
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) \
 	  $(CARGO) test --locked $(IT)
 	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) STORE=postgres \
@@ -57,6 +89,11 @@ crash-test: need tools build
 leader-test: need need-postgres tools build
 	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) LEADER_ROUNDS=50 \
 	  $(CARGO) test --locked $(IT) leader -- --nocapture
+
+## chart-downtime: measure how long a single replica of the chart is down during a restart
+chart-downtime: need tools build
+	FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) \
+	  $(CARGO) test --locked $(IT) chart::downtime -- --ignored --nocapture
 
 ## siege: attack a server for ten minutes and measure the latency of the other tenants
 siege: need tools build
@@ -86,6 +123,27 @@ fairness: need-go build
 ## providers: measure bindings, permission claims and the APIExport virtual workspace; with KCP_BIN, compare with Go kcp
 providers: need-go build
 	cd tests/tools/providerload && $(GO) run . $(LOAD_ARGS) $$KCP_BIN $(CARGO_TARGET_DIR)/release/ferroplane
+
+.PHONY: compare docs guide recording
+
+COMPARE_ARGS ?= -workspaces 100 -configmaps 5000 -settle 5s
+
+## compare: measure the startup, memory and CPU time of the server; with KCP_BIN, compare with Go kcp
+compare: need-go build
+	cd tests/tools/providerload && $(GO) run . -phases core $(COMPARE_ARGS) $$KCP_BIN $(CARGO_TARGET_DIR)/release/ferroplane
+
+## docs: build the guide as a static site in site/
+docs: need-go
+	rm -rf site
+	cd docs/tools/site && $(GO) run . $(CURDIR) $(CURDIR)/site
+
+## guide: run the commands in the guide, and check their output and the links
+guide: need need-postgres tools packaged
+	FERROPLANE=$(CARGO_TARGET_DIR)/debug/ferroplane TOOLS=$(TOOLS) $(CARGO) test --locked $(IT) guide::
+
+## recording: record the terminal session that the README shows
+recording: tools build
+	python3 docs/tools/record.py $(CARGO_TARGET_DIR)/release/ferroplane $(TOOLS)/kubectl > docs/session.svg
 
 ROLLS := --manifest-path tests/rolls/Cargo.toml
 ROLLS_BIN = FERROPLANE=$(CARGO_TARGET_DIR)/release/ferroplane TOOLS=$(TOOLS) $(CARGO_TARGET_DIR)/debug/rolls
@@ -151,14 +209,14 @@ k8s-e2e: need need-go tools build
 	  TABLE=tests/oracle/e2e/kubernetes.tsv OUT=$(TOOLS)/k8s-e2e sh tests/tools/k8se2e/run.sh
 
 ## install: install the binary and the kubectl plugins in PREFIX/bin
-install: build
+install: quick
 	install -d $(PREFIX)/bin
-	install $(CARGO_TARGET_DIR)/release/ferroplane $(PREFIX)/bin/ferroplane
-	for name in kubectl-ws kubectl-kcp kubectl-create_workspace kubectl-create-workspace; do \
-	  ln -sf ferroplane $(PREFIX)/bin/$$name; done
+	install $(CARGO_TARGET_DIR)/quick/ferroplane $(PREFIX)/bin/ferroplane
+	for name in ws kcp create-workspace create_workspace; do \
+	  ln -sf ferroplane $(PREFIX)/bin/kubectl-$$name && ln -sf ferroplane $(PREFIX)/bin/kubectl_complete-$$name; done
 
 # Builds the Go programs that the tests use.
-tools: need-go need-caddy need-promtool etcd
+tools: need-go need-programs need-caddy need-promtool schemas etcd
 	mkdir -p $(TOOLS)
 	cd tests/tools/kubectl && $(GO) build -o $(TOOLS)/kubectl .
 	cd tests/tools/clientgo && $(GO) build -o $(TOOLS)/clientgo .
@@ -169,9 +227,15 @@ tools: need-go need-caddy need-promtool etcd
 	cd tests/tools/etcdctl && $(GO) build -o $(TOOLS)/etcdctl .
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm3 helm.sh/helm/v3/cmd/helm
 	cd tests/tools/helm && $(GO) build -o $(TOOLS)/helm4 helm.sh/helm/v4/cmd/helm
+	cd tests/tools/manifestcheck && $(GO) build -o $(TOOLS)/manifestcheck .
 	cd tests/tools/applyoracle && $(GO) build -o $(TOOLS)/applyoracle .
 	cd tests/tools/issuer && $(GO) build -o $(TOOLS)/issuer .
 	cd tests/tools/kubelogin && $(GO) build -o $(TOOLS)/kubectl-oidc_login github.com/int128/kubelogin
+
+schemas: need-go
+	mkdir -p $(TOOLS)/schemas
+	cd $(TOOLS) && for schema in $(SCHEMAS); do $(GO) mod download $${schema%:*} && \
+	  install -m 0644 $$($(GO) env GOMODCACHE)/$${schema%:*}/$${schema#*:} schemas/ || exit 1; done
 
 # Builds the plain HTTP clients for `make rolls`. One of them needs Node.js.
 writers: need-go
@@ -216,6 +280,12 @@ need-promtool:
 	  { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && \
 	  dpkg-deb -x prometheus_*.deb . && install usr/bin/promtool ../promtool; } 2>/dev/null || \
 	  echo "promtool is missing, and apt-get cannot find it: the alert rules will not be tested"
+
+# The guide's commands and the image tests use these.
+need-programs:
+	@for program in jq openssl curl ip objcopy; do command -v $$program >/dev/null || { \
+	  echo "installing jq, openssl, curl, iproute2 and binutils with apt-get (the tests need them)"; \
+	  apt-get update -qq && apt-get install -y -qq jq openssl curl iproute2 binutils; exit; }; done
 
 need-go:
 	@command -v $(GO) >/dev/null || { echo "go (1.26 or newer) is missing: the tests build kubectl with it"; exit 1; }

@@ -1,10 +1,13 @@
-//! Checks the structure of the repository.
+//! Checks the structure of the repository, and builds releases.
 //!
 //! `cargo xtask tidy` fails on forbidden dependencies, import cycles, missing module docs and an
 //! outdated table of crates. It also lists long files and functions, without failing.
 //! `cargo xtask crates` regenerates the table of crates in `ARCHITECTURE.md`.
+//! `cargo xtask dist` builds the release in `dist/`. `cargo xtask package` creates the same files
+//! from an existing binary.
 
 mod cycles;
+mod dist;
 mod imports;
 mod layers;
 mod sources;
@@ -17,10 +20,15 @@ use anyhow::{Context, Result, bail, ensure};
 const ARCHITECTURE: &str = "ARCHITECTURE.md";
 
 fn main() -> Result<()> {
-    match std::env::args().nth(1).as_deref() {
-        Some("tidy") => tidy(&root()?),
-        Some("crates") => update_crate_table(&root()?),
-        _ => bail!("usage: cargo xtask tidy|crates"),
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["tidy"] => tidy(&root()?),
+        ["crates"] => update_crate_table(&root()?),
+        ["dist"] => dist::build(&root()?),
+        ["package", binary, directory] => {
+            dist::package(&root()?, binary.as_ref(), directory.as_ref())
+        }
+        _ => bail!("usage: cargo xtask tidy | crates | dist | package BINARY DIRECTORY"),
     }
 }
 

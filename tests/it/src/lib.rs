@@ -33,6 +33,17 @@ pub fn tool(name: &str) -> PathBuf {
     path_from_env("TOOLS", name)
 }
 
+/// Returns the folder of a release: `DIST`, or else the debug build that `make packaged` packages.
+pub fn release_dir() -> PathBuf {
+    std::env::var_os("DIST").map_or_else(|| tool("dist"), PathBuf::from)
+}
+
+/// Reports that a test did not run. `eprintln!` would be hidden for a passing test.
+pub fn report_skipped(missing: &str) {
+    let message = format!("NOT RUN: {missing} is missing\n");
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), message.as_bytes());
+}
+
 fn path_from_env(variable: &str, name: &str) -> PathBuf {
     let Some(path) = std::env::var_os(variable) else {
         panic!("{variable} is not set: run the integration tests with `make integration`");

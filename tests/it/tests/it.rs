@@ -19,11 +19,11 @@ mod it {
     mod full_disk;
     mod garbage;
     mod golden;
+    mod guide;
     mod health;
     mod helm;
     mod isolation;
     mod leader;
-    mod login_guide;
     mod manifest;
     mod objects;
     mod observability;
@@ -33,6 +33,7 @@ mod it {
     mod postgres;
     mod providers;
     mod real;
+    mod release;
     mod restart;
     mod roll;
     mod shared_file;

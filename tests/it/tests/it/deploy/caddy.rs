@@ -11,7 +11,7 @@ use it::Server;
 use serde_json::{Value, json};
 
 use super::super::front::Front;
-use super::{deploy_file, report_skipped};
+use super::deploy_file;
 
 const SLOT_FLAGS: [&str; 2] = ["--enable-leader-election", "--shutdown-delay-duration=3s"];
 /// The files that slots share in addition to the store; see docs/guide/deploy.md.
@@ -33,7 +33,7 @@ fn find_caddy() -> Option<PathBuf> {
         !version.is_err_and(|error| error.kind() == ErrorKind::NotFound)
     });
     if found.is_none() {
-        report_skipped("caddy");
+        it::report_skipped("caddy");
     }
     found
 }

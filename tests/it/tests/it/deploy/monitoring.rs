@@ -6,7 +6,7 @@ use it::{Files, Server};
 use regex::Regex;
 use serde_json::Value;
 
-use super::{deploy_file, report_skipped};
+use super::deploy_file;
 use crate::it::audit::policy_flag;
 
 fn read(name: &str) -> String {
@@ -25,7 +25,7 @@ fn every_alert_fires() {
     match promtool.args(["test", "rules"]).arg(deploy_file("monitoring/alerts.test.yaml")).output()
     {
         Ok(output) => assert!(output.status.success(), "{output:?}"),
-        Err(_) => report_skipped("promtool"),
+        Err(_) => it::report_skipped("promtool"),
     }
 }
 

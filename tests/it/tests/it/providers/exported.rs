@@ -8,16 +8,6 @@ use super::fixture::{
 };
 
 #[test]
-fn the_guide_works() {
-    let guide = include_str!("../../../../../docs/guide/providers.md");
-    let script: String =
-        guide.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    let server = it::Server::start();
-    let (output, code) = server.shell(&format!("set -e\n{script}"), &server.root, &[]);
-    assert!(code == 0 && output.contains("name: desk"), "{output}");
-}
-
-#[test]
 fn serves_discovery_and_watches_before_the_first_binding() {
     let f = Fixture::start(json!([claim("events")]));
     let server = format!("--server={}{}", f.server.url, f.url("*", ""));
