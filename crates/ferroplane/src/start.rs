@@ -57,11 +57,11 @@ pub fn run(options: &Options, warnings: &[String]) -> Result<()> {
     for warning in warnings {
         warn!("{warning}");
     }
+    let has_store = options.store == StoreChoice::Embedded;
     let root = match &options.root {
-        Some(path) => Some(RootDir::open(path, options.store == StoreChoice::Embedded)?),
+        Some(path) => Some(RootDir::open(path, has_store)?),
         None => None,
     };
-    let has_store = options.store == StoreChoice::Embedded;
     for warning in root.iter().flat_map(|root| container::warnings(root.path(), has_store)) {
         warn!("{warning}");
     }

@@ -41,7 +41,7 @@ fn archive_installs_programs_completions_and_manuals() {
         COMP_WORDS=(ferroplane start --bind-a) COMP_CWORD=2; \
         _ferroplane ferroplane --bind-a start; echo $COMPREPLY";
     assert_eq!(run(complete), "--bind-address\n");
-    // There is no kubeconfig.
+    // Completion must also work without a kubeconfig.
     assert!(run("kubectl __complete kcp wh 2>/dev/null").starts_with("why\t"));
     assert!(run("kubectl __complete ws tr 2>/dev/null").starts_with("tree\t"));
     assert!(run("kubectl __complete create-workspace --en 2>/dev/null").starts_with("--enter\t"));

@@ -1,6 +1,6 @@
 //! Tests the Helm chart with the sets of values in `deploy/chart/ci`.
 //!
-//! There is no cluster. [`pod`] stands in for the kubelet, and [`service`] for a Service.
+//! These tests do not need a cluster: [`pod`] stands in for the kubelet, and [`service`] for a Service.
 
 mod downtime;
 mod invalid;
